@@ -17,12 +17,26 @@ const TEXT_BYTES_MAX = 16 * ANSWER_BYTES_MAX;
 /** @throws Error when the body is not what its headers say, or too large */
 export function answerText({ headers, body }: Pick<Answer, 'headers' | 'body'>, bytesMax = TEXT_BYTES_MAX): string {
   const limit = { maxOutputLength: bytesMax };
-  const decompressed = decompress(body, headers['content-encoding']?.trim().toLowerCase() ?? '', limit);
+  const decompressed = decompress(body, encodingOf(headers), limit);
   const charset = charsetOf(decompressed, headers['content-type'] ?? '');
   if (charset.toLowerCase() === 'utf-8') return UTF_8.decode(decompressed);
   const decoder = orNull(() => new TextDecoder(charset)) ?? new TextDecoder();
   // Without `stream`, some versions of Node.js read windows-1252 as Latin-1.
   return decoder.decode(decompressed, { stream: true }) + decoder.decode();
+}
+
+/** Whether the body has bytes that are not text in its character set. `answerText` gives U+FFFD for them. */
+export function hasInvalidBytes(
+  { headers, body }: Pick<Answer, 'headers' | 'body'>,
+  bytesMax = TEXT_BYTES_MAX,
+): boolean {
+  const bytes = decompress(body, encodingOf(headers), { maxOutputLength: bytesMax });
+  const charset = orNull(() => new TextDecoder(charsetOf(bytes, headers['content-type'] ?? '')).encoding) ?? 'utf-8';
+  return orNull(() => new TextDecoder(charset, { fatal: true }).decode(bytes)) === null;
+}
+
+function encodingOf(headers: Answer['headers']): string {
+  return headers['content-encoding']?.trim().toLowerCase() ?? '';
 }
 
 /** Shared, since a new decoder costs more than a small answer. */

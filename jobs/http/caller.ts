@@ -3,6 +3,7 @@
  *
  * - An answer that may be temporary, and a request without an answer, are sent again, at most SENDS_MAX times. The
  *   Idempotency-Key tells the service that it is the same call.
+ * - A POST or PATCH that may have worked fails instead, unless the job asks for retries: most services ignore that key.
  * - A service that is busy or unreachable is no fault of the call: its points are deferred.
  * - A proxy or a certificate that blocks the call pauses the job. If it blocks only one of many hosts, it fails the
  *   call.
@@ -48,7 +49,15 @@ import { type Content, contentOf, pathsOf } from './fields.ts';
 import { answerBytesMax, type HttpMetadata, needsBody } from './metadata.ts';
 import type { Pace } from './pace.ts';
 import { isReplay, KEYS_MAX, withKey } from './replays.ts';
-import { type Action, actionFor, chosenAction, STATUSES_OF_ROWS, waitMsOf } from './verdict.ts';
+import {
+  type Action,
+  actionFor,
+  chosenAction,
+  mayResend,
+  STATUSES_NOT_APPLIED,
+  STATUSES_OF_ROWS,
+  waitMsOf,
+} from './verdict.ts';
 
 /** How often one attempt sends a request. After that the point is tried again like any other, after a longer pause. */
 export const SENDS_MAX = 3;
@@ -167,11 +176,17 @@ export interface CallerOptions extends Pick<ExchangeOptions, 'environment' | 'ad
   readonly pause?: typeof wait;
 }
 
-/** What one request led to. */
+/** What one request led to. `mayHaveWorked` is false if the service or the job's rules ask for another request. */
 type Outcome =
   | { readonly kind: 'done'; readonly answer: Answer }
   | { readonly kind: 'fail' | 'fail-attempt'; readonly why: string; readonly effect: Effect; readonly status?: number }
-  | { readonly kind: 'retry'; readonly why: string; readonly effect: Effect; readonly sends?: number }
+  | {
+      readonly kind: 'retry';
+      readonly why: string;
+      readonly effect: Effect;
+      readonly sends?: number;
+      readonly mayHaveWorked: boolean;
+    }
   | { readonly kind: 'pause'; readonly why: string; readonly mayHaveEffect: boolean }
   | { readonly kind: 'lost'; readonly why: string; readonly cure?: string }
   | { readonly kind: 'new-key' }
@@ -182,6 +197,7 @@ type Outcome =
       readonly waitMs: number | null;
       readonly mayHaveEffect: boolean;
       readonly isOverLimit?: boolean;
+      readonly mayHaveWorked?: boolean;
     };
 
 /** What the status and the body of an answer say together. */
@@ -240,6 +256,8 @@ export class Caller {
     const { pace } = this.#options;
     const points = call.end - call.start;
     const hop: Hop = { outgoing: call, ...FIRST_HOP };
+    // With at-most-once, the stricter rules of that delivery apply.
+    const isSentOnce = this.#isRepeatable && !mayResend(call.method, this.#options.metadata.status);
     let waitedMs = 0;
     // Total wait that redirects asked for after the request was processed. It does not count against the wait for the
     // target.
@@ -251,7 +269,7 @@ export class Caller {
       // Once the request was processed, further requests only fetch its answer and need no turn.
       const turn = hop.processed === null ? await this.#take(call, isUntouched) : undefined;
       // An idle connection that turns out to be closed takes two sends, so only the first send reuses one.
-      const keepAlive = this.#isRepeatable && sends === 0;
+      const keepAlive = this.#isRepeatable && sends === 0 && (isSentOnce ? 'briefly' : true);
       const resent = (): void => void (hop.isSafe || repeated());
       if (mayHaveRun) resent();
       const outcome = await this.#sendInTurn(call, hop, { signal, keepAlive, resent }, turn);
@@ -271,13 +289,19 @@ export class Caller {
       const mayRepeat = this.#isRepeatable || hop.isSafe;
       const failure = (isFinal: boolean, effect: Effect, status?: number) =>
         new CallFailed(why, isFinal, hop.processed === null ? effect : 'accepted', status);
+      // The effect `accepted` keeps a chunk from being halved, which would send its rows again.
+      const notResent = () => new CallFailed(`${why} (${call.method} ${NOT_RESENT})`, true, 'accepted');
+      if (isSentOnce && !hop.isSafe && 'mayHaveWorked' in outcome && outcome.mayHaveWorked) throw notResent();
       switch (outcome.kind) {
         case 'fail':
-        case 'fail-attempt':
-          throw failure(outcome.kind === 'fail' || hop.processed !== null, outcome.effect, outcome.status);
+        case 'fail-attempt': {
+          const effect = isSentOnce && (outcome.status ?? 0) >= 500 ? 'accepted' : outcome.effect;
+          throw failure(outcome.kind === 'fail' || hop.processed !== null, effect, outcome.status);
+        }
         case 'lost':
           throw outcome.cure === undefined ? AnswerLost.of(call, why) : new AnswerLost(why, outcome.cure);
         case 'pause':
+          if (isSentOnce && hop.processed !== null) throw notResent();
           throw pauseOf(why, isUntouched && hop.processed === null);
         case 'retry': {
           sends += outcome.sends ?? 1;
@@ -287,6 +311,7 @@ export class Caller {
           const isOver = hop.isSafe
             ? waitedMs > TARGET_WAITING_MS_MAX
             : sends >= SENDS_MAX || pace?.allows(points) === false;
+          if (isOver && isSentOnce && hop.processed !== null) throw notResent();
           if (!mayRepeat || isOver) throw failure(false, outcome.effect);
           if (!(await this.#pause(ms, hop, signal))) throw this.#options.stop?.reason;
           break;
@@ -299,7 +324,8 @@ export class Caller {
           if (outcome.kind === 'redirect' && hop.processed !== null && namedMs + ms <= WAITING_MS_MAX) namedMs += ms;
           else waitedMs += ms;
           const busy = new ServiceBusy(why, outcome.waitMs, mayHaveEffect || hop.processed !== null);
-          if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome)) throw busy;
+          if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome))
+            throw isSentOnce && hop.processed !== null ? notResent() : busy;
           if (waits === 1 && !isOverLimit) this.#options.log(`waits for the service: ${why}`);
           if (!(await this.#pause(ms, hop, signal))) throw busy;
         }
@@ -354,7 +380,8 @@ export class Caller {
       if (thrown.isSent) {
         hop.answer = 'unanswered';
         const kept = this.#options.metadata.newKeys ? ' (the call may have had an effect, so it keeps its key)' : '';
-        return { kind: 'retry', why: `${host}: ${thrown.message}${kept}`, effect: 'unknown', sends: thrown.sends };
+        const why = `${host}: ${thrown.message}${kept}`;
+        return { kind: 'retry', why, effect: 'unknown', sends: thrown.sends, mayHaveWorked: true };
       }
       const why = `${host} cannot be reached: ${thrown.message}`;
       if (!(thrown instanceof Blocked)) return { kind: 'wait', why, waitMs: null, mayHaveEffect: false };
@@ -404,7 +431,7 @@ export class Caller {
       needsBody(metadata) || metadata.expect !== undefined || rules.length > 0 || (isGraphQl && !isTooLarge);
     if (byStatus === 'done' && broken !== null && wantsBody) {
       const why = `${host} answered ${status}, and the answer is incomplete: ${broken}`;
-      return isTooLarge ? { kind: 'lost', why } : { kind: 'retry', why, effect: 'accepted' };
+      return isTooLarge ? { kind: 'lost', why } : { kind: 'retry', why, effect: 'accepted', mayHaveWorked: true };
     }
     const reading = this.#read(call, answer, byStatus, rules, isGraphQl);
     const { action, complaint, isChosen } = reading;
@@ -428,6 +455,7 @@ export class Caller {
     const waitMs = Math.max(reading.waitMs ?? 0, waitMsOf(status, headers, action, host) ?? 0) || null;
     // After a redirect to another origin, the request had no secrets.
     const secret = status === 401 && action === 'fail' && hop.isOwn ? unauthorized?.() : undefined;
+    const mayHaveWorked = action === 'retry' && !isChosen && !STATUSES_NOT_APPLIED.includes(status);
     if (action === 'wait' || waitMs !== null || secret === 'expired') {
       const isThrottled = status === 429 || waitMs !== null || (action === 'wait' && status < 300);
       return {
@@ -436,12 +464,15 @@ export class Caller {
         waitMs,
         mayHaveEffect: !hadNoEffect && status !== 401 && status !== 403,
         isOverLimit: this.#options.isLimited === true && isThrottled,
+        mayHaveWorked,
       };
     }
     if (secret === 'unsure') return { kind: 'fail-attempt', why, effect };
     // An elapsed `Retry-After` does not hold the job, since some CDNs send `Retry-After: 0` with every 403.
     const isTimeOver = status === 403 && headers['retry-after'] !== undefined;
-    return action === 'retry' || isTimeOver ? { kind: 'retry', why, effect } : { kind: 'fail', why, effect, status };
+    return action === 'retry' || isTimeOver
+      ? { kind: 'retry', why, effect, mayHaveWorked }
+      : { kind: 'fail', why, effect, status };
   }
 
   /**
@@ -504,6 +535,7 @@ export class Caller {
   }
 }
 
+const NOT_RESENT = 'is not sent again, since it may have worked; if a repetition is harmless, add status.5xx=retry';
 const UNREADABLE = 'its body cannot be read';
 const STREAM = 'it is streamed';
 export const STREAM_CURE = 'ask for one document, as with body.stream=false';

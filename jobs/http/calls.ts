@@ -133,13 +133,9 @@ export class CallPlan {
     this.expectations = splitExpectation(metadata.expect, metadata.each);
     checkExpectations(this.expectations, metadata.expect ?? {});
     const templates = { headers: metadata.headers ?? null, body, result };
-    const sharedKeys = this.#headers.filter(([name, template]) => KEY_HEADER.test(name) && !template.some(isOfPoints));
-    this.warnings = [
-      ...Object.entries(templates).flatMap(([field, value]) =>
-        checkBraces(field, textsIn(value), metadata.allowBraces ?? []),
-      ),
-      ...sharedKeys.map(([name]) => `the header ${name} is the same in all calls, so the service may apply only one`),
-    ];
+    this.warnings = Object.entries(templates).flatMap(([field, value]) =>
+      checkBraces(field, textsIn(value), metadata.allowBraces ?? []),
+    );
   }
 
   /** Points of one request. */

@@ -1,7 +1,7 @@
 /**
  * Extracts the fields that `result` names from an answer, or from one of its items.
  */
-import { abridged } from '../../src/base/text/cut-text.ts';
+import { abridged, abridgedList } from '../../src/base/text/cut-text.ts';
 import { numbersIn } from '../../src/base/text/json-numbers.ts';
 import { entriesOf, isObject, type Json, keysOf } from '../../src/data/text/json-parser.ts';
 import { follow, ITSELF, type Reached } from '../../src/data/text/json-paths.ts';
@@ -26,12 +26,15 @@ export interface Chosen {
   readonly inJson?: readonly string[] | undefined;
   /** Describes the first missing path, including one that runs into a null. */
   readonly missing: string | null;
+  /** Names all paths if the answer has none of them. A path that runs into a null may be right. */
+  readonly lacksAll?: string | undefined;
 }
 
 type Mask = (text: string) => string;
 
 export const NO_CONTENT: Content = { text: '', json: undefined };
 const KEYS_SHOWN_LENGTH_MAX = 200;
+const PATHS_SHOWN = 3;
 
 export function contentOf(text: string): Content {
   return { text, json: jsonOf(text) };
@@ -81,6 +84,8 @@ export class Fields {
     if (this.#isBody) return { fields: [this.#mask(content.text)], missing: null };
     let missing: string | null = null;
     const inJson: string[] = [];
+    const lacking: string[] = [];
+    let hasPath = false;
     const fields = this.#columns.map(({ name, path, template }) => {
       const [first] = template;
       if (template.length === 1 && typeof first === 'object' && values(first) === 'null') return null;
@@ -89,8 +94,10 @@ export class Fields {
       if (typeof field === 'string') {
         if (!this.misses.has(name)) this.misses.set(name, field);
         missing ??= `the answer lacks "${path}" for "result.${name}": ${field}`;
+        lacking.push(`"${path}" for "result.${name}" (${field})`);
         return null;
       }
+      hasPath = true;
       this.misses.set(name, null);
       const { value, keys, isWhole } = field;
       if (!isWhole) missing ??= `the answer lacks "${path}" for "result.${name}": ${keys.join('.') || 'it'} is null`;
@@ -98,7 +105,8 @@ export class Fields {
       if (typeof value !== 'string') inJson.push(name);
       return this.#mask(typeof value === 'string' ? value : fieldText(value, sliceAt(content.text, keys)));
     });
-    return { fields, inJson, missing };
+    const lacksAll = hasPath || lacking.length === 0 ? undefined : abridgedList(lacking, PATHS_SHOWN);
+    return { fields, inJson, missing, lacksAll };
   }
 }
 

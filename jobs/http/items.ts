@@ -4,14 +4,15 @@
 import { abridged } from '../../src/base/text/cut-text.ts';
 import type { Range } from '../../src/base/types.ts';
 import { isObject, type Json, parseJson, propertyOf } from '../../src/data/text/json-parser.ts';
+import { ITSELF } from '../../src/data/text/json-paths.ts';
 import { jsonText } from '../../src/data/text/json-shapes.ts';
 import { matchAnswers, matchFields, type SentRows } from '../../src/jobtype/calls/answer-matching.ts';
 import { ACCEPTED_BY, errorIn } from './answer-rules.ts';
 import { type Call, type CallPlan, columnsOf, type InputRow } from './calls.ts';
-import { countsFailures, failureIn, unmetBy } from './expectation.ts';
+import { countsFailures, failureIn, isEmpty, rejectionIn, unmetBy, valueAt } from './expectation.ts';
 import { type Content, find, pathsOf } from './fields.ts';
 import { membersOf, sliceAt } from './json-slices.ts';
-import type { HttpMetadata } from './metadata.ts';
+import type { HttpMetadata, ResultColumns } from './metadata.ts';
 import { chosenAction } from './verdict.ts';
 
 export interface ItemReading {
@@ -24,6 +25,8 @@ export interface ItemReading {
 }
 
 export const NO_LIST = '"each" finds no list at';
+const NOT_FOUND = /^not.?found/i;
+const EXPLANATIONS = ['error', 'errors', 'message', 'reason', 'detail'];
 const NULL_ITEM: Content = { text: 'null', json: null };
 /** Characters of a bad item that its error quotes, the same as for a bad answer. */
 const EXCERPT_CHARACTERS = 200;
@@ -47,17 +50,24 @@ export function itemsOf(
   if (typeof items === 'string') return items;
   const { ofItem } = plan.expectations;
   const paths = pathsOf(result);
-  const isUnjudged = expect === undefined && chosenAction(200, status) === undefined;
+  const isAccepted = chosenAction(200, status) !== undefined;
   // Items are verdicts on their rows if none is collected, or if the answer says that some have failed.
-  const areVerdicts = result === 'status' || countsFailures(content.json ?? null);
+  const areVerdicts = expect === undefined && (result === 'status' || countsFailures(content.json ?? null));
   const callOf = (row: number) =>
     plan.call({ start: range.start + row, end: range.start + row + 1 }, rows.slice(row, row + 1), () => '');
   const errorOf = ({ text, json = null }: Content, row?: number) => {
-    if (!isUnjudged) return null;
+    if (isAccepted) return null;
+    const isEcho = (name: string, value: Json) => row !== undefined && hasField(callOf(row), name, value);
+    // A lookup that finds nothing has an answer.
+    const isAnswer = (name: string, value: Json) =>
+      (typeof value === 'string' && NOT_FOUND.test(value)) || isEcho(name, value);
     const failure = areVerdicts
-      ? failureIn(json, (name, value) => row !== undefined && hasField(callOf(row), name, value))
-      : null;
-    return failure === null ? errorIn(text, paths) : `${failure}${ACCEPTED_BY}`;
+      ? failureIn(json, isEcho)
+      : isVerdict(json, result, paths)
+        ? failureIn(json, isAnswer)
+        : null;
+    if (failure !== null) return `${failure}${ACCEPTED_BY}`;
+    return expect === undefined ? errorIn(text, paths) : null;
   };
   const isJudged = ofItem !== undefined || isMultiStatus;
   // The order of items that are neither stored nor judged does not matter.
@@ -79,6 +89,17 @@ export function itemsOf(
   return beside === null
     ? judged
     : `beside its items ${beside}, and no item shows a failure; judge the items with "expect"`;
+}
+
+/**
+ * Whether an item tells the outcome for its row, in place of the record that `result` collects. A record may have a
+ * status of its own, so an error status counts only beside a missing value or an explanation.
+ */
+function isVerdict(json: Json, result: ResultColumns, paths: readonly string[]): boolean {
+  const lacking = paths.filter((path) => path !== ITSELF && (valueAt(json, path) ?? null) === null);
+  if (result !== 'body' && lacking.length === paths.length) return true;
+  const isExplained = EXPLANATIONS.some((name) => !isEmpty(valueAt(json, name)));
+  return (lacking.length > 0 || isExplained) && rejectionIn(json) !== null;
 }
 
 /** Whether a request has this field with this value, at any depth of its JSON. */

@@ -189,7 +189,8 @@ export const METADATA_SCHEMA = {
       type: 'object',
       propertyNames: { pattern: '^[1-5]([0-9][0-9]|xx)$' },
       additionalProperties: { enum: ACTIONS },
-      description: 'What a status means: {"409": "done", "404": "retry", "402": "pause", "5xx": "fail"}.',
+      description:
+        'What a status means: {"409": "done", "404": "retry", "402": "pause"}. With {"5xx": "retry"}, a POST or PATCH is also sent again after a server error or a timeout.',
     },
     expect: {
       type: 'object',

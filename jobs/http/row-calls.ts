@@ -14,6 +14,7 @@ import type { Range } from '../../src/base/types.ts';
 import { callRows, type RowReceiver } from '../../src/jobtype/calls/call-rows.ts';
 import { type Ended, interruptionBy, type Outcome } from '../../src/jobtype/calls/outcome.ts';
 import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
+import { checkKeysDiffer } from '../../src/protocol/api/http-keys.ts';
 import { CallPlan, type InputRow } from './calls.ts';
 import { describeCalls } from './describe.ts';
 import { endingAfter } from './ending.ts';
@@ -46,6 +47,7 @@ export class RowCalls {
   static check(metadata: HttpMetadata): { readonly columns: readonly string[]; readonly warnings: readonly string[] } {
     const { chunk, each, result } = metadata;
     const { warnings } = new CallPlan(metadata, { job: '', headers: {}, keyOf });
+    checkKeysDiffer(metadata);
     if (chunk !== undefined && each === undefined && fieldNames(result).length > 0) {
       const why = '"result" with "chunk" needs "each", the path of the list that has one item per row';
       throw new PolarisError('BAD_METADATA', why);

@@ -14,7 +14,8 @@ import { ownSecrets } from '../../src/base/secrets/job-secrets.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import { Halving } from '../../src/jobtype/calls/halving.ts';
 import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
-import { answerText, excerptOf } from './answer-text.ts';
+import { ACCEPTED_BY } from './answer-rules.ts';
+import { answerText, excerptOf, hasInvalidBytes } from './answer-text.ts';
 import { AnswerLost, Caller, type CallerOptions, CallFailed, NotSent, STREAM_CURE, STREAMED } from './caller.ts';
 import { type Call, type CallContext, CallPlan, type InputRow } from './calls.ts';
 import { Credentials } from './credentials.ts';
@@ -25,7 +26,7 @@ import { itemsOf, NO_LIST } from './items.ts';
 import { answerBytesMax, type HttpMetadata, needsBody } from './metadata.ts';
 import { Spending } from './spending.ts';
 import { BadRequest } from './template.ts';
-import { STATUSES_OF_ROWS } from './verdict.ts';
+import { chosenAction, STATUSES_OF_ROWS } from './verdict.ts';
 
 export interface ServiceOptions
   extends Pick<CallerOptions, 'pace' | 'canDefer' | 'unauthorized' | 'patienceMs'>,
@@ -73,7 +74,7 @@ interface ChunkOptions {
 /** In the 207 of a WebDAV query, a 404 only says that a property is absent. */
 const READS = ['PROPFIND', 'REPORT', 'SEARCH'];
 const MULTI_STATUS_ADVICE = 'with "each" only the rows of such items fail, and with status.207=done none';
-const UNDECODED = 'an answer has U+FFFD in "result", which stands for bytes that are not text in its character set';
+const ACCEPTED = 202;
 
 /** What this thread has warned about in its present job, so that not each task repeats it. */
 let warned = { job: '', topics: new Set<string>() };
@@ -205,10 +206,23 @@ export class Service {
     const { each, status: actions } = this.#metadata;
     const { status } = answer;
     const rowOf = (range: Range, content: Content): ResultRow => {
-      const { fields, inJson, missing } = this.#fields.of(content, this.plan.valuesOf(range, rowsIn(chunk, range)));
+      const { fields, inJson, missing, lacksAll } = this.#fields.of(
+        content,
+        this.plan.valuesOf(range, rowsIn(chunk, range)),
+      );
       const isNull = each !== undefined && content.json === null;
       const itemStatus = each !== undefined && fields.includes(null) ? rejectionIn(content.json ?? null) : null;
-      return { start: range.start, end: range.end, status, itemStatus, fields, inJson, missing, isNull };
+      return { start: range.start, end: range.end, status, itemStatus, fields, inJson, missing, lacksAll, isNull };
+    };
+    let isDamaged: boolean | undefined;
+    /** Returns the result, or why it lacks what the answer was to give. */
+    const checked = (row: ResultRow): ResultRow | string => {
+      if (status === ACCEPTED && row.lacksAll !== undefined && chosenAction(status, actions) === undefined)
+        return `its outcome is still open, and it lacks ${row.lacksAll}${ACCEPTED_BY}`;
+      if (!row.fields.some((field) => field?.includes('\uFFFD')) || chosenAction(status, actions) !== undefined)
+        return row;
+      isDamaged ??= hasInvalidBytes(answer, answerBytesMax(this.#metadata));
+      return isDamaged ? `"result" would lose bytes that are not text in its character set${ACCEPTED_BY}` : row;
     };
     const but = (why: string) => `${call.url.host} answered ${status}, but ${why}`;
     const failure = (why: string) => new CallFailed(but(why), true, 'accepted');
@@ -221,7 +235,11 @@ export class Service {
     const failed = isMultiStatus && each === undefined ? failureInBody(this.#parsed(answer).text) : null;
     if (failed !== null)
       throw failure(`in its body ${failed}; ${MULTI_STATUS_ADVICE}: ${excerptOf(answer, this.#mask)}`);
-    if (each === undefined) return [{ kind: 'done', range: whole, call, answer, results: [rowOf(whole, content)] }];
+    if (each === undefined) {
+      const row = checked(rowOf(whole, content));
+      if (typeof row === 'string') throw failure(row);
+      return [{ kind: 'done', range: whole, call, answer, results: [row] }];
+    }
     const reading = { each, metadata: this.#metadata, plan: this.plan, mask: this.#mask, isMultiStatus };
     // Look for items only in a 2xx. Other statuses that count as done, such as 409, have a different body.
     const items =
@@ -231,18 +249,17 @@ export class Service {
     if (typeof items === 'string' && items.startsWith(NO_LIST) && call.end - call.start > 1)
       throw new AnswerLost(but(items), 'correct "each", or say with "when" what such an answer means');
     if (typeof items === 'string') throw failure(items);
+    const rows = items.map((item, at) =>
+      typeof item === 'string' ? item : checked(rowOf({ start: call.start + at, end: call.start + at + 1 }, item)),
+    );
     const parts: Part[] = [];
-    for (let from = 0, to = 1; from < items.length; from = to++) {
-      const first = items[from]!;
+    for (let from = 0, to = 1; from < rows.length; from = to++) {
+      const first = rows[from]!;
       const isBad = typeof first === 'string';
-      while (to < items.length && (isBad ? items[to] === first : typeof items[to] !== 'string')) to++;
+      while (to < rows.length && (isBad ? rows[to] === first : typeof rows[to] !== 'string')) to++;
       const range = { start: call.start + from, end: call.start + to };
       if (isBad) parts.push({ kind: 'thrown', range, call, thrown: failure(first) });
-      else {
-        const good = items.slice(from, to) as readonly Content[];
-        const results = good.map((item, at) => rowOf({ start: range.start + at, end: range.start + at + 1 }, item));
-        parts.push({ kind: 'done', range, call, answer, results });
-      }
+      else parts.push({ kind: 'done', range, call, answer, results: rows.slice(from, to) as readonly ResultRow[] });
     }
     return parts;
   }
@@ -252,7 +269,6 @@ export class Service {
     try {
       const known = this.#lastParsed?.answer === answer ? this.#lastParsed.content : undefined;
       const text = known?.text ?? answerText(answer, answerBytesMax(this.#metadata));
-      if (result !== undefined && text.includes('\uFFFD')) this.#warnOnce(UNDECODED);
       return known ?? (typeof result === 'object' || each !== undefined ? contentOf(text) : { text, json: undefined });
     } catch (thrown) {
       const why = `${call.url.host} answered ${answer.status}, but its body cannot be read (${errorText(thrown)})`;

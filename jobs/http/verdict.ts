@@ -14,6 +14,9 @@ export type Action = (typeof ACTIONS)[number];
 /** Statuses with which a service rejects the contents or the size of a request. */
 export const STATUSES_OF_ROWS = [400, 413, 422];
 
+/** These statuses ask for a retry, and say that this request was not applied. */
+export const STATUSES_NOT_APPLIED = [409, 425];
+
 /** Actions by status, such as `409`, or by class, such as `4xx`. */
 export type StatusActions = Readonly<Record<string, Action>>;
 
@@ -83,5 +86,13 @@ function stalledMsOf(host: string, { name, fullInMs }: Bucket, now: number): num
 
 /** An exact status takes precedence over its class. */
 export function chosenAction(status: number, actions: StatusActions = {}): Action | undefined {
-  return actions[status] ?? actions[`${Math.floor(status / 100)}xx`];
+  const ofClass = actions[`${Math.floor(status / 100)}xx`];
+  // A job that asks for retries still waits for a busy service.
+  const isBusy = status >= 500 && ofClass === 'retry' && DEFAULTS[status] === 'wait';
+  return actions[status] ?? (isBusy ? undefined : ofClass);
+}
+
+/** Whether a request may be sent again although it may have worked (RFC 9110, 9.2.2). */
+export function mayResend(method: string, actions: StatusActions = {}): boolean {
+  return (method !== 'POST' && method !== 'PATCH') || actions['5xx'] === 'retry';
 }

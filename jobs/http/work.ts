@@ -20,6 +20,7 @@ import { CallFailed, wait } from './caller.ts';
 import type { CallPlan, InputRow } from './calls.ts';
 import { countRequests, describeCalls, REQUESTS_SHOWN } from './describe.ts';
 import { endingAfter } from './ending.ts';
+import { FirstAnswers } from './first-answers.ts';
 import { Hosts } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { Pace } from './pace.ts';
@@ -68,6 +69,7 @@ class TaskRun {
   readonly #plan: CallPlan;
   readonly #pace: Pace;
   readonly #hosts: Hosts;
+  readonly #firstAnswers: FirstAnswers;
   /** The reader is null if no request has a row. */
   readonly #rows: RowReader | null;
   /** The rows of the next points, as far as they were read. */
@@ -85,6 +87,8 @@ class TaskRun {
       sleep: wait,
     });
     this.#hosts = new Hosts(task, this.#pace);
+    // Without `services`, a task cannot tell the first answers from those after a resume.
+    this.#firstAnswers = FirstAnswers.of(task.job, task.services?.order.hasSucceeded ?? true);
     this.#service = new Service({
       ...{ task, metadata: task.metadata, environment },
       pace: this.#pace,
@@ -187,6 +191,8 @@ class TaskRun {
     const { origin, host } = call.url;
     this.#hosts.reached(origin);
     const result = this.#task.metadata.result === undefined ? null : results;
+    const pause = this.#firstAnswers.add(results);
+    if (pause !== undefined) return { kind: 'done', result, wait: pause };
     const ms = this.#hosts.canDefer ? waitMsOf(answer.status, answer.headers, 'done') : null;
     if (ms === null) return { kind: 'done', result };
     const reason = `${host} answered ${answer.status} and asks to wait`;
@@ -248,6 +254,7 @@ class TaskRun {
   }
 
   async close(): Promise<void> {
+    if (this.#task.signal.aborted) this.#firstAnswers.stop();
     this.#service.close();
     await this.#rows?.close();
   }

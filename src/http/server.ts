@@ -63,8 +63,6 @@ const NO_SCHEMAS = { compilersFactory: { buildValidator: noSchema, buildSerializ
 /** Tests leave out parts, and the server then lacks the routes that need them. */
 export type ServerContext = Omit<HttpContext, 'namespace'> &
   Pick<RouteContext, 'queries' | 'metrics' | 'output' | 'firstTokenHash'> & {
-    /** If set, the server answers only requests that have this secret. */
-    readonly ownerSecret?: string | undefined;
     /** These connections come from the workers that the owner has started, and need no secret. */
     readonly ownWorkers?: WeakSet<object> | undefined;
     /** Maximum waiting claims per namespace. By default, as many as the limit of open files allows. */

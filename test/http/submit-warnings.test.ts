@@ -32,7 +32,7 @@ test.each([
 
 test('one warning names the first fields, also of options, and is not masked itself', () => {
   const env = { A_TOKEN: 'hunter2', B_TOKEN: 'hunter2', C_TOKEN: 'hunter2' };
-  const [warning = ''] = passwordWarnings({ metadata: { env }, options: { onDone: 'https://a/?token=hunter2' } });
+  const [warning = ''] = passwordWarnings({}, { metadata: { env }, options: { onDone: 'https://a/?token=hunter2' } });
   expect(warning).toContain('metadata.env.A_TOKEN, metadata.env.B_TOKEN, metadata.env.C_TOKEN and 1 more.');
   expect(withoutPasswords(warning)).toBe(warning);
 });

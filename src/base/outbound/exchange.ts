@@ -5,7 +5,8 @@
  * was made; after that it may have, so only the receiver's idempotency log makes another try safe.
  *
  * Servers close idle connections, and a request that meets this moment fails although nothing is wrong. It is sent
- * again at once on a new connection, as browsers do. With at-most-once each request has a new connection instead.
+ * again at once on a new connection, as browsers do. A request that must not be repeated avoids that moment instead: it
+ * takes a connection that was just used, or with at-most-once a new one.
  */
 
 import { type LookupAddress, lookup } from 'node:dns';
@@ -36,6 +37,8 @@ const CONNECT_MS_MAX = 10_000;
  * dropped one would wait for its timeout.
  */
 const IDLE_MS_MAX = 30_000;
+/** The same limit for requests that are not sent again. Common servers keep an idle connection for at least 2 s. */
+const BRIEF_IDLE_MS_MAX = 1_000;
 /**
  * Matches the rejection of a client certificate, which means that the request had no effect. In TLS 1.3 the server
  * checks it after the client has begun to send, but before it reads the request.
@@ -106,8 +109,8 @@ export interface ExchangeOptions {
   readonly bytesMax?: number;
   /** An https URL uses these settings. By default it has no client certificate, and the authorities of trust.ts. */
   readonly tls?: ClientTls;
-  /** Whether a connection may serve several requests. */
-  readonly keepAlive: boolean;
+  /** Whether a connection may serve several requests. With `briefly`, the request is never sent a second time. */
+  readonly keepAlive: boolean | 'briefly';
   readonly signal?: AbortSignal;
   /** Is called before the request is sent again on a new connection. The first one may have reached the service. */
   readonly resent?: () => void;
@@ -133,7 +136,7 @@ async function send(outgoing: Outgoing, options: ExchangeOptions): Promise<Answe
   try {
     return await first.answer;
   } catch (thrown) {
-    if (!first.wasStale) throw thrown;
+    if (!first.wasStale || options.keepAlive === 'briefly') throw thrown;
   }
   options.resent?.();
   try {
@@ -352,16 +355,19 @@ function startRequest(outgoing: Outgoing, proxy: HttpProxy | null, options: Exch
     const lookup = lookupFor(port, addresses);
     // Spreads come last: V8 of Node.js 20 takes 1 µs for each property after a leading one.
     return isSecure
-      ? https.request({ lookup, agent: keepAlive ? SECURE : new https.Agent(), ...common, ...tls })
-      : http.request({ lookup, agent: keepAlive ? PLAIN : new http.Agent(), ...common });
+      ? https.request({ lookup, agent: keepAlive ? poolOf(keepAlive).secure : new https.Agent(), ...common, ...tls })
+      : http.request({ lookup, agent: keepAlive ? poolOf(keepAlive).plain : new http.Agent(), ...common });
   }
   // Only the proxy resolves the name, so its operator decides what it may reach.
-  if (isSecure) return https.request({ ...common, ...tls, agent: tunnelThrough(proxy, keepAlive) });
+  if (isSecure) {
+    const agent = keepAlive ? poolOf(keepAlive).tunnelThrough(proxy) : new Tunnel(proxy, {});
+    return https.request({ ...common, ...tls, agent });
+  }
   return http.request({
     ...common,
     ...toProxy(proxy, sent),
     path: `${url.origin}${path}`,
-    agent: keepAlive ? PLAIN : new http.Agent(),
+    agent: keepAlive ? poolOf(keepAlive).plain : new http.Agent(),
   });
 }
 
@@ -421,24 +427,39 @@ export function lookupFor(
 // ---- connections ----------------------------------------------------------------------------------------------------
 
 /** Each thread has its own agents. They keep no process alive while they are idle. */
-const PLAIN = new http.Agent({ keepAlive: true, timeout: IDLE_MS_MAX });
-const SECURE = new https.Agent({ keepAlive: true, timeout: IDLE_MS_MAX });
-const tunnels = new Map<string, Tunnel>();
+class Pool {
+  readonly plain: http.Agent;
+  readonly secure: https.Agent;
+  readonly #options: http.AgentOptions;
+  readonly #tunnels = new Map<string, Tunnel>();
 
-function tunnelThrough(proxy: HttpProxy, keepAlive: boolean): Tunnel {
-  if (!keepAlive) return new Tunnel(proxy, false);
-  const key = JSON.stringify(proxy);
-  const tunnel = tunnels.get(key) ?? new Tunnel(proxy, true);
-  tunnels.set(key, tunnel);
-  return tunnel;
+  constructor(idleMsMax: number) {
+    this.#options = { keepAlive: true, timeout: idleMsMax };
+    this.plain = new http.Agent(this.#options);
+    this.secure = new https.Agent(this.#options);
+  }
+
+  tunnelThrough(proxy: HttpProxy): Tunnel {
+    const key = JSON.stringify(proxy);
+    const tunnel = this.#tunnels.get(key) ?? new Tunnel(proxy, this.#options);
+    this.#tunnels.set(key, tunnel);
+    return tunnel;
+  }
+}
+
+const USUAL_POOL = new Pool(IDLE_MS_MAX);
+const BRIEF_POOL = new Pool(BRIEF_IDLE_MS_MAX);
+
+function poolOf(keepAlive: true | 'briefly'): Pool {
+  return keepAlive === true ? USUAL_POOL : BRIEF_POOL;
 }
 
 /** Connections to HTTPS services through a proxy, which passes on bytes that it cannot read. */
 class Tunnel extends https.Agent {
   readonly #proxy: HttpProxy;
 
-  constructor(proxy: HttpProxy, keepAlive: boolean) {
-    super({ keepAlive, timeout: IDLE_MS_MAX });
+  constructor(proxy: HttpProxy, options: http.AgentOptions) {
+    super(options);
     this.#proxy = proxy;
   }
 

@@ -3,7 +3,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { abridged, abridgedList } from '../../base/text/cut-text.ts';
+import { abridged } from '../../base/text/cut-text.ts';
 import type { AnswersJson, JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { countOf, countText } from '../../protocol/api/point-names.ts';
@@ -16,11 +16,10 @@ const EMPTY_SHARE_MIN = 0.1;
 /** This many fields with names of this length fit into a line. */
 const FIELDS_SHOWN = 3;
 const NAME_CHARACTERS_SHOWN = 40;
-const STATUSES_SHOWN = 5;
 
 /**
- * Describes missing and empty answers. If counting fails, it says so instead of throwing, so the proof is still
- * printed.
+ * Counts the empty answers of done rows. They are what the callee has answered, and no doubt about the result: a row
+ * whose answer is rejected, lost or still open has failed. If counting fails, the proof is printed without the counts.
  */
 export async function answerParts(client: CliClient, job: JobJson, signal: AbortSignal): Promise<readonly string[]> {
   const { callPoints, runsPrograms } = traitsOf({ name: job.name, metadata: JSON.stringify(job.metadata) });
@@ -32,27 +31,19 @@ export async function answerParts(client: CliClient, job: JobJson, signal: Abort
     return runsPrograms && counts.answers === 0 ? [] : partsOf(counts);
   } catch (thrown) {
     if (!(thrown instanceof PolarisError)) throw thrown;
-    return [`answers not counted (${thrown.code})`];
+    return [];
   }
 }
 
-function partsOf({ unanswered, accepted, rejected, answers, emptyFields }: AnswersJson): readonly string[] {
+function partsOf({ unanswered, answers, emptyFields }: AnswersJson): readonly string[] {
   const often = emptyFields.filter(({ empty }) => empty >= EMPTY_SHARE_MIN * answers);
   const shown = often.toSorted((one, other) => other.empty - one.empty).slice(0, FIELDS_SHOWN);
-  const status = accepted === undefined ? '' : ` (${countOf(accepted)} with the status 202 Accepted)`;
   const more = often.length - shown.length;
   return [
-    ...(unanswered > 0 ? [`${countOf(unanswered)} without an answer${status}`] : []),
-    ...(rejected === undefined ? [] : [rejectedText(rejected)]),
+    ...(unanswered > 0 ? [`${countOf(unanswered)} without an answer`] : []),
     ...shown.map(
       ({ name, empty }) => `"${plainText(abridged(name, NAME_CHARACTERS_SHOWN))}" empty in ${countOf(empty)}`,
     ),
     ...(more > 0 ? [`${countText(more, 'more field')} often empty`] : []),
   ];
-}
-
-function rejectedText(rejected: NonNullable<AnswersJson['rejected']>): string {
-  const total = rejected.reduce((sum, { count }) => sum + count, 0);
-  const statuses = rejected.toSorted((one, other) => other.count - one.count).map(({ status }) => String(status));
-  return `${countText(total, 'item')} rejected with the status ${abridgedList(statuses, STATUSES_SHOWN)}`;
 }

@@ -48,7 +48,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
       const { controls, settings, metadata, annotations } = changes;
       const options = (controls ?? settings) && { ...controls, ...settings };
       const body = { ...(options && { options }), ...(metadata && { metadata }), ...annotations };
-      const warnings = passwordWarnings({ metadata });
+      const warnings = passwordWarnings(call.context, { metadata });
       return act(call, body, async (id, { change }) => change(await changeOf(call, id, changes)), warnings);
     },
   }),

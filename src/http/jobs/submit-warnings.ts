@@ -1,6 +1,6 @@
 /**
  * The warnings in the response to a request that stores a job. They cover:
- * - a password in clear text
+ * - a password in clear text on a cluster
  * - a secret placeholder that will not be replaced
  * - input columns that job code may expect in another type
  * - a `parallel` that the job cannot reach
@@ -33,10 +33,10 @@ const ADVICE =
   'The log and backups keep it in clear; put it on the workers and write {secret.NAME}: docs/cluster/secrets.md';
 
 /** Returns the `warnings` field of a response. `more` holds the leader's warnings, and duplicates are removed. */
-export function submitWarnings({ api }: HttpContext, job: CheckedJob, more: readonly string[] = []): Warned {
-  const own = passwordWarnings({ metadata: job.metadata, options: job.spec.options });
+export function submitWarnings(context: HttpContext, job: CheckedJob, more: readonly string[] = []): Warned {
+  const own = passwordWarnings(context, { metadata: job.metadata, options: job.spec.options });
   const unreplaced = traitsOf(job.spec).runsPrograms ? programPlaceholderWarnings(job.metadata) : [];
-  const mistake = typeOfJob(api, job)?.warning;
+  const mistake = typeOfJob(context.api, job)?.warning;
   const ofType = mistake === undefined ? [] : [`${job.spec.name}/${mistake}`];
   const warnings = new Set([...ofType, ...own, ...unreplaced, ...(job.preflight?.warnings ?? []), ...more]);
   return warnings.size === 0 ? {} : { warnings: [...warnings] };
@@ -61,10 +61,12 @@ export async function inputWarnings({ api, data }: HttpContext, spec: JobSpec | 
 }
 
 /** Returns at most one warning, which names the fields, and has no part of their values. */
-export function passwordWarnings(fields: {
-  readonly metadata: unknown;
-  readonly options?: unknown;
-}): readonly string[] {
+export function passwordWarnings(
+  { ownerSecret }: Pick<HttpContext, 'ownerSecret'>,
+  fields: { readonly metadata: unknown; readonly options?: unknown },
+): readonly string[] {
+  // Only its owner can read the log of a local run.
+  if (ownerSecret !== undefined) return [];
   const paths = new Set<string>();
   withoutPasswordFields(fields, (path) => paths.add(headOf(path.join('.'), PATH_CHARACTERS_SHOWN)));
   if (paths.size === 0) return [];

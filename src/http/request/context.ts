@@ -34,6 +34,8 @@ export interface HttpContext {
   readonly isLocal?: boolean;
   /** True if workers push what their tasks print to this node, and cannot be asked for it. */
   readonly hasAllOutput?: boolean;
+  /** If set, the node is that of a local run, and answers only requests that have this secret. */
+  readonly ownerSecret?: string | undefined;
   /** Further names of the node, in lower case. */
   readonly allowedHosts?: readonly string[];
   /** HTTP agents for requests to other nodes. The default agents use no TLS. */

@@ -57,8 +57,10 @@ export interface Stopped {
 
 export type Setback = Failed | Wait | Pause | Stopped;
 
-/** A call that is done may have used up a quota, so that the next ones must `wait`. */
-export type Outcome<Result> = { readonly kind: 'done'; readonly result: Result | null; readonly wait?: Wait } | Setback;
+/** After a call that is done, the next ones may have to `wait`: for a used-up quota, or for the user. */
+export type Outcome<Result> =
+  | { readonly kind: 'done'; readonly result: Result | null; readonly wait?: Wait | Pause }
+  | Setback;
 
 /** The outcome of some consecutive points of a call. */
 export interface Ended<Result> {

@@ -5,7 +5,8 @@
 
 import { PolarisError } from '../../../base/errors.ts';
 import { arrowFileOf } from '../../../data/blobs/stored-table.ts';
-import { columnOf, placeholdersIn } from '../../../protocol/api/program-placeholders.ts';
+import { columnOf, isOfData, placeholdersIn } from '../../../protocol/api/program-placeholders.ts';
+import type { JsonObject } from '../../request/request-schema.ts';
 import type { Rules } from './rules.ts';
 
 export const EXEC: Rules = {
@@ -26,6 +27,7 @@ export const EXEC: Rules = {
 
   // Checks that the input has the placeholders' columns. For a stream, whose columns may change, the tasks do so.
   async checkColumns({ data }, { spec, metadata }, { input, stream, start, end }) {
+    if (input !== null || stream !== undefined) checkMeaning(metadata);
     // An empty input may have no columns.
     if (metadata['perPoint'] !== true || stream !== undefined || start === end || data === undefined) return;
     const { dataNames } = (await import('../../../worker/jobhost/process/program-command.ts')).metadataOf(spec);
@@ -36,3 +38,17 @@ export const EXEC: Rules = {
     for (const name of dataNames) columnIndexOf(name, columns);
   },
 };
+
+/**
+ * Refuses `{}` in a job with input rows that does not say whether it stands for the row, or is text as in `find -exec`.
+ * A program that reads its rows or its ranges on stdin has said so.
+ */
+function checkMeaning({ command = [], perPoint, stdin, stays }: JsonObject): void {
+  if (perPoint !== undefined || stdin !== undefined || stays === true) return;
+  const name = placeholdersIn(command as string | readonly string[]).find(isOfData);
+  if (name === undefined) return;
+  throw new PolarisError(
+    'BAD_METADATA',
+    `the command has {${name}}: set perPoint=true to run one program per row and fill it in, or perPoint=false to pass it on as text`,
+  );
+}

@@ -15,6 +15,7 @@ import { closeSync, existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../../base/errors.ts';
 import { NonRetryableError } from '../../../base/failures/non-retryable.ts';
 import { PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
@@ -38,6 +39,7 @@ import {
   treeEnded,
 } from '../protocol/started-processes.ts';
 import { type OutputPipe, openPipe } from './output-pipes.ts';
+import { CHILDREN_WAIT_MS_MAX, childrenFinished } from './program-children.ts';
 import type { ProgramCommand } from './program-command.ts';
 
 /**
@@ -47,6 +49,7 @@ import type { ProgramCommand } from './program-command.ts';
 export const EXEC_STDERR_TAIL_BYTES = 1_000;
 
 const PROGRESS_FD = 3;
+const CHILDREN_KILLED = `its background processes still worked ${CHILDREN_WAIT_MS_MAX / 1_000} s after its end, and were killed; end the script with wait, or start a service with setsid`;
 /**
  * If pipes are still open this long after the whole group has exited, a service that the program started holds them.
  */
@@ -83,7 +86,7 @@ export interface ProgramProcessOptions {
 }
 
 export interface ProgramEnd {
-  /** The code is null if a signal ended the program, or it could not be started. */
+  /** The code is null if a signal ended the program, it could not be started, or part of its work is lost. */
   readonly code: number | null;
   /** Exit code or signal, and the end of stderr; or why it could not be started. */
   readonly cause: string;
@@ -104,7 +107,8 @@ export class ProgramProcess {
   readonly #child: ChildProcess;
   readonly #outputs: Readonly<Record<'stdout' | 'stderr', Readable | null>>;
   #stderrTail: Buffer = Buffer.alloc(0);
-  #readError: Error | null = null;
+  /** Why the program fails whatever its exit code. */
+  #loss: string | null = null;
   readonly #startedAt = performance.now();
   /** The program runs, or it has succeeded and processes of its group still work. */
   #isWorking = true;
@@ -201,7 +205,10 @@ export class ProgramProcess {
     const { line, stdout, progress, records, mark } = this.#options;
     const { mask } = ownSecrets();
     const outputs = this.#outputs;
-    if (stdout !== undefined) outputs.stdout?.on('data', stdout).on('error', (error) => (this.#readError = error));
+    if (stdout !== undefined)
+      outputs.stdout?.on('data', stdout).on('error', (error) => {
+        this.#loss = `its stdout cannot be read: ${errorText(error)}`;
+      });
     const logged = stdout === undefined ? (['stdout', 'stderr'] as const) : (['stderr'] as const);
     const captures = logged.map(
       (source) =>
@@ -221,9 +228,9 @@ export class ProgramProcess {
       this.#addToTail(stderr.end());
       const tail = decodeCut(this.#stderrTail).trim();
       const end =
-        this.#readError === null
+        this.#loss === null
           ? { code, cause: tail === '' ? exit : `${exit}: ${tail}`, isSilent: tail === '' }
-          : { code: null, cause: `its stdout cannot be read: ${errorText(this.#readError)}` };
+          : { code: null, cause: this.#loss };
       this.#close({ ...end, isCutOff: this.#isCutOff });
     });
     try {
@@ -246,6 +253,8 @@ export class ProgramProcess {
   async #end(code: number | null, exit: string, pipesClosed: Promise<void>): Promise<void> {
     const { pid = 0 } = this.#child;
     if (code === 0 && this.#options.hasPipes === true) await this.#awaitChildren(pid, pipesClosed);
+    const pause = async (ms: number) => !this.#isCutOff && (await this.#unlessWoken(sleep(ms, true))) !== null;
+    if (code === 0 && !this.#isCutOff && !(await childrenFinished(pid, pause))) this.#loss ??= CHILDREN_KILLED;
     this.#isWorking = false;
     const { exited } = this.#options;
     const isGone = exited !== undefined && code === 0 && !signalGroup(pid, 0) && (await closeSoon(pipesClosed));
@@ -258,7 +267,7 @@ export class ProgramProcess {
     signalGroup(pid, 'SIGKILL');
     const drained = drainPipes([...this.#child.stdio, ...Object.values(this.#outputs)], pipesClosed);
     // After a success, a process with a session of its own is a service that was started on purpose.
-    if (code !== 0 || this.#isCutOff) await endStarted([this.#options.mark], this.#seen);
+    if (code !== 0 || this.#isCutOff || this.#loss !== null) await endStarted([this.#options.mark], this.#seen);
     await drained;
   }
 

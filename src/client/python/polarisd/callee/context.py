@@ -6,7 +6,6 @@ import os
 import queue
 import sys
 import threading
-import warnings
 from typing import TYPE_CHECKING, Any, Mapping
 
 from .._buffers import Buffers
@@ -65,9 +64,11 @@ class Context(Taker):
         return _TEXT
 
     def __format__(self, spec: str) -> str:
-        """Warns, since the text may go into a prompt or a path, where no check of the answer would find it."""
-        warnings.warn(f"the function formats {_TEXT} as text: {_MISTAKE}", stacklevel=2)
-        return format(repr(self), spec)
+        """Fails the call, since the text may go into a prompt or a path, where no check of the answer would find it.
+
+        @raises NonRetryable
+        """
+        raise NonRetryable(f"the function formats {_TEXT} as text: {_MISTAKE}. To log the context, format it with !r")
 
     def _refuse_in(self, answer: object, buffers: Buffers) -> None:
         """Refuses an answer that contains the context as text.
