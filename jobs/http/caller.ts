@@ -215,6 +215,8 @@ type Sending = Pick<ExchangeOptions, 'keepAlive' | 'signal' | 'resent'>;
 /** Where a call stands in a chain of redirects. */
 interface Hop {
   outgoing: Outgoing;
+  /** The call fails if it may have worked. False with at-most-once, whose stricter rules apply instead. */
+  readonly isSentOnce: boolean;
   redirects: number;
   /** Number of idempotency keys that the call has used. */
   keys: number;
@@ -255,9 +257,8 @@ export class Caller {
   async call(call: Call, signal: AbortSignal, repeated: () => void = () => {}): Promise<Answer> {
     const { pace } = this.#options;
     const points = call.end - call.start;
-    const hop: Hop = { outgoing: call, ...FIRST_HOP };
-    // With at-most-once, the stricter rules of that delivery apply.
     const isSentOnce = this.#isRepeatable && !mayResend(call.method, this.#options.metadata.status);
+    const hop: Hop = { outgoing: call, isSentOnce, ...FIRST_HOP };
     let waitedMs = 0;
     // Total wait that redirects asked for after the request was processed. It does not count against the wait for the
     // target.
@@ -273,8 +274,7 @@ export class Caller {
       const resent = (): void => void (hop.isSafe || repeated());
       if (mayHaveRun) resent();
       const outcome = await this.#sendInTurn(call, hop, { signal, keepAlive, resent }, turn);
-      mayHaveRun ||=
-        outcome.kind === 'wait' ? outcome.mayHaveEffect : outcome.kind === 'retry' && outcome.effect !== 'none';
+      mayHaveRun ||= mayHaveHadEffect(outcome);
       isUntouched &&= 'mayHaveEffect' in outcome ? !outcome.mayHaveEffect : outcome.kind === 'new-key';
       signal.throwIfAborted();
       if (outcome.kind === 'done') return outcome.answer;
@@ -284,25 +284,18 @@ export class Caller {
         mayHaveRun = false;
         continue;
       }
-      const why =
-        hop.processed === null || hop.processed === outcome.why ? outcome.why : `${hop.processed}, then ${outcome.why}`;
+      const why = withRedirect(hop, outcome.why);
       const mayRepeat = this.#isRepeatable || hop.isSafe;
-      const failure = (isFinal: boolean, effect: Effect, status?: number) =>
-        new CallFailed(why, isFinal, hop.processed === null ? effect : 'accepted', status);
-      // The effect `accepted` keeps a chunk from being halved, which would send its rows again.
-      const notResent = () => new CallFailed(`${why} (${call.method} ${NOT_RESENT})`, true, 'accepted');
-      if (isSentOnce && !hop.isSafe && 'mayHaveWorked' in outcome && outcome.mayHaveWorked) throw notResent();
+      const givenUp = (error: unknown) => (isSentOnce && hop.processed !== null ? notResent(call, why) : error);
+      if (isSentOnce && !hop.isSafe && 'mayHaveWorked' in outcome && outcome.mayHaveWorked) throw notResent(call, why);
       switch (outcome.kind) {
         case 'fail':
-        case 'fail-attempt': {
-          const effect = isSentOnce && (outcome.status ?? 0) >= 500 ? 'accepted' : outcome.effect;
-          throw failure(outcome.kind === 'fail' || hop.processed !== null, effect, outcome.status);
-        }
+        case 'fail-attempt':
+          throw failureOf(hop, why, outcome.kind === 'fail' || hop.processed !== null, outcome);
         case 'lost':
           throw outcome.cure === undefined ? AnswerLost.of(call, why) : new AnswerLost(why, outcome.cure);
         case 'pause':
-          if (isSentOnce && hop.processed !== null) throw notResent();
-          throw pauseOf(why, isUntouched && hop.processed === null);
+          throw givenUp(pauseOf(why, isUntouched && hop.processed === null));
         case 'retry': {
           sends += outcome.sends ?? 1;
           const ms = pauseMs(sends);
@@ -311,8 +304,7 @@ export class Caller {
           const isOver = hop.isSafe
             ? waitedMs > TARGET_WAITING_MS_MAX
             : sends >= SENDS_MAX || pace?.allows(points) === false;
-          if (isOver && isSentOnce && hop.processed !== null) throw notResent();
-          if (!mayRepeat || isOver) throw failure(false, outcome.effect);
+          if (!mayRepeat || isOver) throw givenUp(failureOf(hop, why, false, outcome));
           if (!(await this.#pause(ms, hop, signal))) throw this.#options.stop?.reason;
           break;
         }
@@ -324,8 +316,7 @@ export class Caller {
           if (outcome.kind === 'redirect' && hop.processed !== null && namedMs + ms <= WAITING_MS_MAX) namedMs += ms;
           else waitedMs += ms;
           const busy = new ServiceBusy(why, outcome.waitMs, mayHaveEffect || hop.processed !== null);
-          if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome))
-            throw isSentOnce && hop.processed !== null ? notResent() : busy;
+          if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome)) throw givenUp(busy);
           if (waits === 1 && !isOverLimit) this.#options.log(`waits for the service: ${why}`);
           if (!(await this.#pause(ms, hop, signal))) throw busy;
         }
@@ -535,7 +526,6 @@ export class Caller {
   }
 }
 
-const NOT_RESENT = 'is not sent again, since it may have worked; if a repetition is harmless, add status.5xx=retry';
 const UNREADABLE = 'its body cannot be read';
 const STREAM = 'it is streamed';
 export const STREAM_CURE = 'ask for one document, as with body.stream=false';
@@ -572,6 +562,31 @@ export function redirected(call: Pick<Call, 'secretHeaders'>, outgoing: Outgoing
     headers: Object.fromEntries(kept),
     body: keepsRequest ? body : null,
   };
+}
+
+/** Whether a request that will be followed by another one may have had its effect. */
+function mayHaveHadEffect(outcome: Outcome): boolean {
+  return outcome.kind === 'wait' ? outcome.mayHaveEffect : outcome.kind === 'retry' && outcome.effect !== 'none';
+}
+
+function withRedirect({ processed }: Hop, why: string): string {
+  return processed === null || processed === why ? why : `${processed}, then ${why}`;
+}
+
+/** The effect `accepted` keeps a chunk from being halved, which would send its rows again. */
+function failureOf(
+  { processed, isSentOnce }: Hop,
+  why: string,
+  isFinal: boolean,
+  { effect, status }: { readonly effect: Effect; readonly status?: number },
+): CallFailed {
+  const isAccepted = processed !== null || (isSentOnce && (status ?? 0) >= 500);
+  return new CallFailed(why, isFinal, isAccepted ? 'accepted' : effect, status);
+}
+
+function notResent({ method }: Call, why: string): CallFailed {
+  const advice = 'if a repetition is harmless, add status.5xx=retry';
+  return new CallFailed(`${why} (the ${method} may have worked, so it is not sent again; ${advice})`, true, 'accepted');
 }
 
 /** Returns the error that pauses the job. */

@@ -37,7 +37,14 @@ test('each call takes effect once, although the service fails and a worker is ki
     return point === 40 ? BUSY : (FAULTS[point % 10] ?? OK);
   });
   onTestFinished(() => service.stop());
-  const metadata = { method: 'POST', url: `${service.url}/{point}`, concurrency: 3, timeoutMs: 500, result: 'status' };
+  const metadata = {
+    method: 'POST',
+    url: `${service.url}/{point}`,
+    concurrency: 3,
+    timeoutMs: 500,
+    status: { '5xx': 'retry' },
+    result: 'status',
+  };
   const options = { pointsPerSecond: RATE };
   const { id } = await fixture.submit({ name: 'http', start: 0, end: POINTS, metadata, options });
 

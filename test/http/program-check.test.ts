@@ -51,6 +51,20 @@ test.each([{ statement: ['SELECT 1', "UPDATE t SET a = '{row.name}'"] }, { check
   },
 );
 
+test.each([
+  [{ input: { hash: '' } }, {}, true],
+  [{ input: null, stream: {} }, { stdout: 'bytes' }, true],
+  [{ input: null }, {}, false],
+  [{ input: { hash: '' } }, { perPoint: false }, false],
+  [{ input: { hash: '' } }, { perPoint: true }, false],
+  [{ input: { hash: '' } }, { stdin: 'text' }, false],
+])('{} over %j with %j is refused: %s', async (points, fields, isRefused) => {
+  const job = { metadata: { command: ['find', '-exec', 'rm', '{}', '+'], ...fields } } as unknown as CheckedJob;
+  const checked = EXEC.checkColumns!({} as HttpContext, job, { ...points, start: 0, end: 1 } as JobSpec);
+  if (isRefused) await expect(checked).rejects.toThrow(/perPoint=true .* perPoint=false/);
+  else await expect(checked).resolves.toBeUndefined();
+});
+
 test('a column that the input lacks is refused with those that it has', async () => {
   const table = new Table({ id: makeVector(Int32Array.of(1)), 'first name': makeVector(Int32Array.of(2)) });
   const file = await bytesOf(writeArrowFile(sourceOf(...table.batches)));

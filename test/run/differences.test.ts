@@ -270,29 +270,23 @@ test('the last line names a changed scratch folder only if a script leaves files
     expect(await call(), start).toMatch(/another value of \$SLURM_TMPDIR(?!,)/);
 });
 
-test(
-  'the last line names answers that were only accepted, and a new rule is not called a changed input',
-  nightly(),
-  async () => {
-    const { write, run } = folder();
-    const server = createServer(({ url }, response) => {
-      const isReady = url === '/known';
-      response
-        .writeHead(isReady ? 200 : 202, { 'content-type': 'application/json' })
-        .end(isReady ? '{"total":7}' : '{}');
-    }).listen(0, '127.0.0.1');
-    onTestFinished(() => void server.close());
-    await once(server, 'listening');
-    write('repos.csv', 'name\nknown\nalpha\n');
-    const { port } = server.address() as AddressInfo;
-    const words = `http --input repos.csv url=http://127.0.0.1:${port}/{row.name} result.total=total`;
-    const first = await run(words);
-    expect(first.exit).toBe(0);
-    expect(lastLine(first.stderr)).toContain('1 without an answer (1 with the status 202 Accepted)');
-    const { stderr } = await run(`${words} when.status=404 when.then=done`);
-    expect(stderr).toMatch(/warning: this command has another when than job \S+, so all rows run/);
-  },
-);
+test('a 202 that the job accepts has no answer, and a new rule is not called a changed input', nightly(), async () => {
+  const { write, run } = folder();
+  const server = createServer(({ url }, response) => {
+    const isReady = url === '/known';
+    response.writeHead(isReady ? 200 : 202, { 'content-type': 'application/json' }).end(isReady ? '{"total":7}' : '{}');
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  write('repos.csv', 'name\nknown\nalpha\n');
+  const { port } = server.address() as AddressInfo;
+  const words = `http --input repos.csv url=http://127.0.0.1:${port}/{row.name} result.total=total status.202=done`;
+  const first = await run(words);
+  expect(first.exit).toBe(0);
+  expect(lastLine(first.stderr)).toContain('1 without an answer');
+  const { stderr } = await run(`${words} when.status=404 when.then=done`);
+  expect(stderr).toMatch(/warning: this command has another when than job \S+, so all rows run/);
+});
 
 test('empty lines are counted in a message, and --empty-lines keeps them', nightly(), async () => {
   const { run } = folder();

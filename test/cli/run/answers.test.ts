@@ -1,12 +1,13 @@
 // @module-tag process
-/** The last line of `polaris run` counts the rows that are done without an answer. */
+/** `polaris run` counts the rows that are done without an answer, and fails those whose answer is rejected or lost. */
 
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { FIRST_ANSWERS } from '../../../jobs/http/first-answers.ts';
 import { lastLine } from '../../run/calls.ts';
 import { polarisIn } from '../../run/in-process.ts';
 import { testDirectory } from '../../support/test-directory.ts';
@@ -38,20 +39,99 @@ test('empty answers of a service are counted, also when their rows are reused an
   expect(await line()).toMatch(/2 without an answer, .*nothing ran now/);
 });
 
-test('the last line names the status of items that have it in place of a collected field', async () => {
-  const { run, write } = folder();
-  const items = [{ code: 450, url: '/ada' }, { status: '409' }, { response: { status: 409 } }, { status: 204 }];
-  const server = createServer(async (request, response) => {
-    const sent: { n: number }[] = JSON.parse(Buffer.concat(await request.toArray()).toString()).items;
-    response.end(JSON.stringify({ items: sent.map(({ n }) => items[n]) }));
-  }).listen(0, '127.0.0.1');
+/** Returns the field `url` of a service on loopback. */
+async function serve(listener: RequestListener): Promise<string> {
+  const server = createServer(listener).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => void server.close());
-  write('in.csv', 'n\n0\n1\n2\n3\n');
-  const url = `url=http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-  const fields = ['chunk=4', 'body.items.0.n={row.n}', 'each=items', 'result.url=url'];
-  const { stderr } = await run(['http', '--input', 'in.csv', url, ...fields]);
-  expect(lastLine(stderr)).toContain('3 without an answer, 2 items rejected with the status 409, ');
+  return `url=http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+}
+
+const numbers = (count: number) => `n\n${Array.from({ length: count }, (_, n) => `${n}\n`).join('')}`;
+
+test('a rejected item fails its row, unless the job accepts it', async () => {
+  const { run, write } = folder();
+  const good = [{ code: 450, url: '/ada' }, { status: 204 }, { status: 'NOT_FOUND' }, { url: null }];
+  const bad = [
+    { status: '409' },
+    { response: { status: 409 } },
+    { success: false, n: 6 },
+    { status: 409, url: '/a', message: 'taken' },
+  ];
+  const url = await serve((_, response) => response.end(JSON.stringify({ items: [...good, ...bad] })));
+  write('in.csv', numbers(8));
+  const words = ['http', '--input', 'in.csv', url, 'chunk=8', 'body={rows}', 'each=items', 'result.url=url'];
+  for (const more of [[], ['expect.error=null', '--again']]) {
+    const { exit, stdout, stderr } = await run([...words, ...more]);
+    expect([exit, stdout]).toEqual([3, 'n,url\n0,/ada\n1,\n2,\n3,\n']);
+    expect(stderr).toContain('"status" is 409');
+  }
+  expect((await run([...words, 'status.2xx=done', '--again'])).exit).toBe(0);
+});
+
+test('a job pauses if its first answers have none of the paths, and a resume accepts them', async () => {
+  const { run, write } = folder();
+  let calls = 0;
+  const url = await serve((_, response) => response.end(`{"data":{"score":${++calls}}}`));
+  write('in.csv', numbers(100));
+  const words = ['http', '--input', 'in.csv', '--slots', '1', `${url}{row.n}`, 'result.score=data.scroe'];
+  const paused = await run(words);
+  expect(paused.exit).toBe(7);
+  // The next task may begin before the pause reaches it.
+  expect(calls).toBeLessThan(5 * FIRST_ANSWERS);
+  expect(paused.stderr).toContain('answers lack "data.scroe" for "result.score" (data has the fields score)');
+  expect([(await run(words)).exit, calls]).toEqual([0, 100]);
+});
+
+test('a field that only some answers have pauses nothing', async () => {
+  const { run, write } = folder();
+  const url = await serve(({ url }, response) => response.end(url === '/5' ? '{"score":1}' : '{}'));
+  write('in.csv', numbers(40));
+  const { exit, stderr } = await run(['http', '--input', 'in.csv', '--slots', '1', `${url}{row.n}`, 'result.a=score']);
+  expect([exit, lastLine(stderr)]).toEqual([0, expect.stringContaining('39 without an answer')]);
+});
+
+test('a 202 without the collected fields and a field with invalid bytes fail their rows', async () => {
+  const { run, write } = folder();
+  const answers = [
+    [202, Buffer.from('{}')],
+    [200, Buffer.from('{"a":"caf\xe9"}', 'latin1')],
+    [202, Buffer.from('{"a":"queued"}')],
+    [200, Buffer.from('{"a":"ok","b":"caf\xe9"}', 'latin1')],
+    [200, Buffer.from('{"a":"\uFFFD"}')],
+  ] as const;
+  const url = await serve(({ url = '' }, response) => {
+    const [status, body] = answers[Number(url.slice(1))]!;
+    response.writeHead(status).end(body);
+  });
+  write('in.csv', numbers(answers.length));
+  const words = ['http', '--input', 'in.csv', `${url}{row.n}`, 'result.a=a'];
+  const { exit, stdout, stderr } = await run(words);
+  expect([exit, stdout]).toEqual([3, expect.stringMatching(/^n,a\n2,queued\n3,ok\n4,.+\n$/)]);
+  expect(stderr).toContain('its outcome is still open');
+  expect(stderr).toContain('bytes that are not text');
+  expect((await run([...words, 'status.2xx=done', '--again'])).exit).toBe(0);
+});
+
+test.each([
+  ['body.to={n}', 'write {row.n} for the column', ['body.to={n}', 'allowBraces=["{n}"]']],
+  ['body={n}', 'write {row.n} for the column', ['body=query{n}']],
+  ['headers.Idempotency-Key={job}', 'is the same in all calls', ['headers.Idempotency-Key={job}/{row.n}']],
+  ['headers.Idempotency-Key={job}', 'is the same in all calls', ['headers.Idempotency-Key={job}', 'chunk=2']],
+])('%s is refused before a request is sent: %s. %j is not', async (wrong, message, right) => {
+  const { run, write } = folder();
+  let calls = 0;
+  const url = await serve((_, response) => response.end(String(++calls)));
+  write('in.csv', numbers(2));
+  const words = ['http', '--input', 'in.csv', url, 'method=POST'];
+  const refused = await run([...words, wrong]);
+  expect([refused.stderr, calls]).toEqual([expect.stringContaining(message), 0]);
+  expect((await run([...words, ...right])).exit).toBe(0);
+});
+
+test('a local run does not warn of a password', async () => {
+  const { exit, stderr } = await folder().run(['env.DB_PASSWORD=hunter2', '--', 'echo', '{}'], 'a\n');
+  expect([exit, stderr]).toEqual([0, expect.not.stringContaining('warning')]);
 });
 
 test('a function that returns several rows for some points does not hide those without any', async () => {

@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { tableFromArrays } from 'apache-arrow';
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { Caller, type CallerOptions, SENDS_MAX } from '../../../jobs/http/caller.ts';
+import { Caller, type CallerOptions, SENDS_MAX, ServiceBusy } from '../../../jobs/http/caller.ts';
 import type { Call } from '../../../jobs/http/calls.ts';
 import { Http } from '../../../jobs/http/index.ts';
 import { Pace } from '../../../jobs/http/pace.ts';
@@ -112,15 +112,66 @@ test('as many requests are under way as the metadata allows', async () => {
   expect(most).toBe(3);
 });
 
-describe('a request is sent again with the same key after', () => {
+const RETRIES = { '5xx': 'retry' } as const;
+const MAY_HAVE_WORKED = [
+  ['a status that may be temporary', { kind: 'answer', status: 500 }],
+  ['a connection that was reset', { kind: 'reset', hasEffect: false }],
+  ['a connection that was reset after the effect', { kind: 'reset', hasEffect: true }],
+  ['no answer in time', { kind: 'hang', hasEffect: true }],
+] as const;
+
+describe.each(['POST', 'PATCH'])('a %s fails for good, and its chunk is not halved, after', (method) => {
   test.each([
-    ['a status that may be temporary', { kind: 'answer', status: 500 }],
-    ['a connection that was reset', { kind: 'reset', hasEffect: false }],
-    ['a connection that was reset after the effect', { kind: 'reset', hasEffect: true }],
-    ['no answer in time', { kind: 'hang', hasEffect: true }],
+    ...MAY_HAVE_WORKED,
+    ['a 408', { kind: 'answer', status: 408 }],
+    ['a 504 that names a time', { kind: 'answer', status: 504, headers: { 'retry-after': '1' } }],
   ] as const)('%s', async (_what, behaviour) => {
     const service = await serveInFakeTime(behaviour);
-    const { answer, pauses } = await callWith(service, { metadata: { timeoutMs: TIMEOUT_MS } });
+    const { error } = await callWith(service, { metadata: { timeoutMs: TIMEOUT_MS } }, { method });
+    expect(error).toMatchObject({ isFinal: true, effect: 'accepted' });
+    expect(error?.message).toContain('status.5xx=retry');
+    expect(service.calls).toHaveLength(1);
+  });
+});
+
+test('a POST is not sent again if a connection that it reuses is reset', async () => {
+  const service = await serve((_call, count) => (count === 1 ? { kind: 'reset', hasEffect: true } : OK));
+  await callWith(service);
+  expect((await callWith(service)).error).toMatchObject({ isFinal: true });
+  expect([service.calls.length, service.connections]).toEqual([2, 1]);
+});
+
+test('a POST that a 303 has confirmed is not given back if the target stays busy', async () => {
+  const service = await serve(({ method }) =>
+    method === 'POST'
+      ? { kind: 'answer', status: 303, headers: { location: '/done' } }
+      : { kind: 'answer', status: 503 },
+  );
+  expect((await callWith(service)).error).toMatchObject({ isFinal: true, effect: 'accepted' });
+});
+
+test.each([429, 503, 529])('a POST waits after a %i, with or without retries', async (status) => {
+  const service = await serve(() => ({ kind: 'answer', status }));
+  for (const metadata of [{}, { status: RETRIES }])
+    expect((await callWith(service, { metadata })).error).toBeInstanceOf(ServiceBusy);
+});
+
+test.each([
+  [409, {}],
+  [502, { status: { 502: 'retry' } }],
+  [500, { when: { status: 500, then: 'retry' } }],
+] as const)('a POST is sent again after a %i with %j', async (status, metadata) => {
+  const service = await serve(once({ kind: 'answer', status }));
+  expect((await callWith(service, { metadata })).answer?.status).toBe(200);
+});
+
+describe.each([
+  ['a PUT', 'PUT', {}],
+  ['a POST that asks for retries', 'POST', RETRIES],
+])('%s is sent again with the same key after', (_name, method, status) => {
+  test.each(MAY_HAVE_WORKED)('%s', async (_what, behaviour) => {
+    const service = await serveInFakeTime(behaviour);
+    const { answer, pauses } = await callWith(service, { metadata: { timeoutMs: TIMEOUT_MS, status } }, { method });
     expect(answer?.status).toBe(200);
     expect(service.calls.map(({ key }) => key)).toEqual(['job/point/1', 'job/point/1']);
     expect(pauses.length).toBe(1);
@@ -159,7 +210,7 @@ test('a call that keeps failing ends the attempt with the answer', async () => {
     body: `<html><title>Out of  order</title>${' '.repeat(9_000)}`,
     headers: { 'content-type': 'text/html' },
   }));
-  const { error, pauses } = await callWith(service);
+  const { error, pauses } = await callWith(service, { metadata: { status: RETRIES } });
   expect(error).toMatchObject({
     message: `127.0.0.1:${service.port} answered 500 Internal Server Error: Out of order`,
     isFinal: false,
@@ -250,8 +301,8 @@ async function stopped(): Promise<FlakyService> {
 
 test('a request that loses its connection is sent three times, however many connections are idle', async () => {
   const service = await serve(({ key }) => (key === 'bad' ? { kind: 'reset', hasEffect: false } : OK));
-  await Promise.all([1, 2, 3, 4, 5].map(() => callWith(service)));
-  await callWith(service, {}, { headers: { 'idempotency-key': 'bad' } });
+  await Promise.all([1, 2, 3, 4, 5].map(() => callWith(service, {}, { method: 'PUT' })));
+  await callWith(service, {}, { method: 'PUT', headers: { 'idempotency-key': 'bad' } });
   expect(service.calls.filter(({ key }) => key === 'bad')).toHaveLength(3);
 });
 

@@ -26,6 +26,8 @@ const rowsOf = (...texts: string[]): InputRow[] =>
   texts.map((text) => ({ value: () => JSON.stringify(text), object: () => JSON.stringify({ text }) }));
 const done = (...texts: string[]) => texts.map((text) => ({ kind: 'done', values: [text] }));
 
+const RETRIES = { status: { '5xx': 'retry' } } as const;
+
 async function started(reply: (texts: string[]) => Reply, metadata: Partial<HttpMetadata> = {}, attempts = 0) {
   const seen: string[] = [];
   const keys: unknown[] = [];
@@ -171,7 +173,7 @@ test.each([
   [1, { chunk: 5, chunkBytes: '["a","b","c"]'.length }, 'c', ['abc', 'a', 'bc', 'b', 'c', 'de']],
 ])('after %i attempts with %j, a row that gets a 500 fails the rows %s', async (attempts, metadata, failed, sent) => {
   const reply = (texts: string[]) => (texts.includes('c') ? { status: 500 } : upper(texts));
-  const { calls, seen } = await started(reply, metadata, attempts);
+  const { calls, seen } = await started(reply, { ...metadata, ...RETRIES }, attempts);
   const { outcomes } = await calls.call(rowsOf(...'abcde'));
   const expected = (text: string) =>
     failed.includes(text) ? { kind: 'failed', isFinal: false } : done(text.toUpperCase())[0];
@@ -179,8 +181,21 @@ test.each([
   expect([...new Set(seen)]).toEqual(sent);
 });
 
+test('without retries, a chunk that gets a 500 is sent once, and its rows fail for good', async () => {
+  const { calls, seen } = await started((texts) => (texts.includes('c') ? { status: 500 } : upper(texts)), {}, 1);
+  const { outcomes } = await calls.call(rowsOf(...'abcde'));
+  expect(outcomes).toMatchObject([...Array(4).fill({ kind: 'failed', isFinal: true }), ...done('E')]);
+  expect(seen).toEqual(['abcd', 'e']);
+});
+
+test('a key that all calls would share is refused', () => {
+  const check = (key: string) => RowCalls.check({ url: 'http://crm/', body: 'x', headers: { 'Idempotency-Key': key } });
+  expect(() => check('{job}')).toThrow('is the same in all calls');
+  expect(check('{job}/{row.id}').warnings).toEqual([]);
+});
+
 test('a service that fails every request gets the first row alone, and not each', async () => {
-  const { calls, seen } = await started(() => ({ status: 500 }), { chunk: 64 }, 1);
+  const { calls, seen } = await started(() => ({ status: 500 }), { chunk: 64, ...RETRIES }, 1);
   const { outcomes } = await calls.call(rowsOf(...Array.from({ length: 64 }, (_, at) => `${at},`)));
   expect(outcomes).toMatchObject(Array(64).fill({ kind: 'failed', isFinal: false }));
   expect([seen.includes('0,'), new Set(seen).size]).toEqual([true, 25]);

@@ -43,16 +43,14 @@ describe('the character set of a body', () => {
   });
 });
 
-test('a row without a value for its key is not sent, and a key of all calls gives a warning', async () => {
+test('a row without a value for its key is not sent', async () => {
   const service = await FlakyService.start();
   onTestFinished(() => service.stop());
   const { batches: input } = new Table({ id: vectorFromArray(['7', ''], new Utf8()) });
-  const lines: string[] = [];
-  const headers = { 'Idempotency-Key': 'bill/{row.id}', 'X-Idempotency-Token': '{job}' };
+  const headers = { 'Idempotency-Key': 'bill/{row.id}' };
   const options = { start: 0, end: 2, metadata: { url: service.url, headers }, input };
-  await expect(emittedBy(Http, { ...options, log: (line) => lines.push(line) })).rejects.toThrow('{row.id} is empty');
+  await expect(emittedBy(Http, options)).rejects.toThrow('{row.id} is empty');
   expect(service.calls.map(({ key }) => key)).toEqual(['bill/7']);
-  expect(lines).toEqual([expect.stringContaining('x-idempotency-token is the same in all calls')]);
 });
 
 describe('a body', () => {

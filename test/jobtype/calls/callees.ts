@@ -115,7 +115,10 @@ export const CALLEES: readonly CalleeRow[] = [
     open: (job) => {
       const { chunk, width } = job.settings;
       const body = chunk === undefined ? '{row.id}' : '{rows.id}';
-      return overBatch({ http: { url: job.url, body, concurrency: width, ...httpMetadata(job) } }, openStep);
+      return overBatch(
+        { http: { url: job.url, status: { '5xx': 'retry' }, body, concurrency: width, ...httpMetadata(job) } },
+        openStep,
+      );
     },
   },
   {

@@ -113,6 +113,21 @@ test('a point is done only when the children of its program have closed its outp
   expect(await resultOf(epoch)).toEqual([0, 1].map((point) => [point, `late ${point}\n`]));
 });
 
+test.each([
+  ['an open file', '(for n in 1 2 3; do sleep 0.1; echo $n; done) > out 2>&1 &'],
+  ['one line at a time', '(for n in 1 2 3; do sleep 0.1; echo $n >> out; done) > /dev/null 2>&1 &'],
+])('a point is done only when a background child has written %s', async (_what, script) => {
+  const { epoch, cwd } = run(script, { end: 1 });
+  await bench().ending(epoch);
+  expect([readFileSync(join(cwd, 'out'), 'utf8'), bypassed()]).toEqual(['1\n2\n3\n', []]);
+});
+
+test('a point fails if a background child is killed while it writes', async () => {
+  const { epoch } = run('echo early; sleep 60 > out 2>&1 &', { end: 1 });
+  expect(await resultOf(epoch)).toEqual([]);
+  expect(bypassed()).toMatchObject([{ error: expect.stringContaining('end the script with wait') }]);
+});
+
 test('a point whose program has succeeded fails if its children must be killed', async () => {
   const { epoch } = run('echo early; sleep 60 &', { end: 1, taskTimeoutMs: 1_000 });
   expect(await resultOf(epoch)).toEqual([]);

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Delivery } from '../../../src/state/model/job-types.ts';
 import { needs } from '../../support/needs.ts';
-import { canSeeOthers } from '../../support/processes.ts';
 import { LONGER_THAN_STALL_MS } from '../../support/stalls.ts';
 import { type Bench, inMs, isRunning, openBench, processEnd } from './harness.ts';
 
@@ -243,13 +242,11 @@ describe('processes that left the group of their program', needs('setsid', 'proc
   });
 });
 
-it('background processes of a program end with it', async () => {
+it('idle background processes of a program end with it', needs('/proc'), async () => {
   const bench = await openBench({ commit: true });
   const epoch = shell(bench, 'sleep 1000 & echo "child $!"');
   const child = Number((await bench.line(/^child/)).split(' ')[1]);
   expect(await bench.ending(epoch)).toMatchObject({ ending: 'complete' });
-  // Signal 0 alone cannot tell a zombie from a process that runs.
-  if (!canSeeOthers()) await processEnd(child);
   expect(isRunning(child)).toBe(false);
 });
 

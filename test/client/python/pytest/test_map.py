@@ -124,7 +124,7 @@ def test_differences_on_a_worker_are_named_once(script: Script) -> None:
     )
     assert ended.stderr.count("another value") == ended.stderr.count("another value of PID, settings.OWNER than") == 1, ended.stderr
     assert ended.stderr.count("resumable") == ended.stderr.count("the class Counter becomes dict") == 1
-    assert "has <polarisd.Context> as text" in ended.stdout
+    assert "formats <polarisd.Context> as text" in ended.stdout
     assert ended.stdout.split()[-2:] == ["1", "1"]
 
 
