@@ -112,9 +112,11 @@ def test_differences_on_a_worker_are_named_once(script: Script) -> None:
             CACHE[text] = PID, HERE, WORDS, settings.OWNER
             return [collections.Counter(text)]
         def greet(name, greeting): return f"{greeting} {name}"
+        def logs(name, context): return context.log(f"{context!r}") or name
         if __name__ == "__main__":
             count("warm")
             for text in "ab": assert list(polarisd.map(count, [text], processes=1)) == [[{text: 1}]]
+            assert list(polarisd.map(logs, ["Ada"], processes=1)) == ["Ada"]
             print(*polarisd.map(greet, ["Ada"], processes=1, return_exceptions=True))
             for function, rows in (greet, [object()]), (lambda row: row, [1]):
                 try: polarisd.map(function, rows, url="http://127.0.0.1:9")
