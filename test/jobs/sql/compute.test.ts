@@ -77,7 +77,8 @@ function transform<In = Row>(called: JobFunction<In>): Partial<SqlMetadata> {
 
 function http(chunk = 16): Partial<SqlMetadata> {
   const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}/`;
-  return { http: { url, chunk, body: { input: '{rows.body}' }, each: 'data', result: { vector: 'embedding' } } };
+  const answers = { each: 'data', result: { vector: 'embedding' }, status: { '5xx': 'retry' } } as const;
+  return { http: { url, chunk, body: { input: '{rows.body}' }, ...answers } };
 }
 
 test('taskTimeoutMs limits the task of a backfill, unless it has a step', () => {
