@@ -21,6 +21,8 @@ export const SINCE = {
   setUpTimes: 14,
   /** Jobs have an edition (state/model/edition.ts). Workers and Masters of 0.7.0 would ignore it. */
   editions: 14,
+  /** A job stores the fields that its Master has changed before the start. */
+  preparedFields: 14,
 } as const;
 
 /**

@@ -401,7 +401,7 @@ export abstract class Client<M = JsonFields, Task = TaskContext<M>> {
    *
    * Returning acknowledges every point that the code got, unless it has used `task.signal` and that has aborted. Points
    * that it did not take are returned to the job and do not count as failed, but returning without taking any point
-   * fails the task. Rows that it returns are not part of the result, and get a warning.
+   * fails the task. Rows that it returns instead of emitting them are lost, and the job does not succeed.
    *
    * Throwing fails the task, and leaves all unacknowledged points of the call undone. What is thrown after `task.signal` aborted does not
    * count as a failure.

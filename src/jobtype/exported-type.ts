@@ -19,7 +19,6 @@ import type { Client, CommonTask } from './client.ts';
 import { concurrencyOf } from './each-declaration.ts';
 import { type Exports, ignoredMaster, ignoredMethod, methodsText, missingClient } from './export-mistakes.ts';
 import { type Master, TAKES_BATCHES } from './master.ts';
-import { fieldOfOtherInstance } from './master-fields.ts';
 import { ignoredTimeout } from './master-timeout.ts';
 import { InputRows, KEYED_COMMIT_EVERY, type PartitionType, partitionTypeOf } from './partition-type.ts';
 import { routingFingerprint } from './routing-fingerprint.ts';
@@ -164,7 +163,7 @@ export function exportsWarning(module: Exports): string | null {
   try {
     return master === null
       ? ignoredMaster(module, partition?.type, methods)
-      : (ignoredMethod(master, methods) ?? fieldOfOtherInstance(master) ?? ignoredTimeout(master));
+      : (ignoredMethod(master, methods) ?? ignoredTimeout(master));
   } catch {
     // An export may throw when it is inspected, which must not disable a type that loads.
     return null;

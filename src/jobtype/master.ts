@@ -178,6 +178,8 @@ export interface CollectedTask<M = JsonFields> extends CollectingJob<M> {
    * Ends the job with this batch: `collect` gets no further one, running tasks stop as at a pause, and `finish` makes
    * the result. The call returns, so leave your loop over the rows yourself.
    *
+   * The Master needs `finish` or `onComplete`, since the job would otherwise lose its hits.
+   *
    * @throws Error in an exactly-once job, and in a job over a stream.
    */
   endJob(): void;
@@ -275,7 +277,7 @@ export abstract class Master<M = JsonFields, Collected = unknown, Saved = unknow
 
   /**
    * Sets the fields of a new instance from what `state` has returned, before any other call. Not called when there is no
-   * state yet. `state` is called afterwards, and the job pauses if a saved value is then missing or NaN.
+   * state yet. `state` is called afterwards, and the job pauses if it then returns other values than were saved.
    */
   restore?(saved: Saved): Promise<void> | void;
 

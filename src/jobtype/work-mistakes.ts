@@ -33,12 +33,16 @@ export const EACH_MISTAKES = {
     `task.each() takes all points of its task, so it cannot be combined with ${other}`,
 } as const;
 
-/** The error comes last, since a doubt is cut at its end. */
-export function strayErrorText(error: string): string {
-  return (
-    'an error came after its points were acknowledged, so points that count as done may be unfinished. ' +
-    `Await all their work before that, or use task.each(). The error: ${error}`
-  );
+/**
+ * The error comes last, since a doubt is cut at its end.
+ * @param loop null for a rejection that nothing has awaited
+ */
+export function strayErrorText(error: string, loop: Loop | null): string {
+  const remedy =
+    loop === 'each'
+      ? 'Do all work inside the calls of task.each(), or use a loop, whose points are done only when work() returns'
+      : 'Await all work of a point before it is acknowledged, or before work() returns';
+  return `an error came after its points were acknowledged, so they do not run again. ${remedy}. The error: ${error}`;
 }
 
 export function noCurrentPoint(loop: Loop): string {

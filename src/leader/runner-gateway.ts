@@ -27,8 +27,11 @@ import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport, RunnerRequest
 import type { LeaderContext } from '../protocol/interfaces/leader-context.ts';
 import type { Done, Result, RunnerDemand } from '../protocol/interfaces/node-api.ts';
 import type { LeaderMessage, ReportResult } from '../protocol/wire/messages.ts';
+import { DOUBT_LENGTH_MAX } from '../state/model/doubts.ts';
 import type { JobSpec } from '../state/model/job-types.ts';
 import { offersPipeline } from '../state/model/pipelines.ts';
+import { partsOfReason } from '../state/model/reasons.ts';
+import { clipText } from '../state/model/text.ts';
 import type { WorkerView } from '../state/model/views.ts';
 import { refusalOfWork } from '../state/model/worker-rights.ts';
 import { namespaceOfWorker } from '../state/namespaces/namespace.ts';
@@ -254,10 +257,20 @@ export class RunnerGateway {
   #serve(request: RunnerClaim | RunnerReport, done: Done<RunnerAnswer>): () => void {
     const runner = this.#openSession(request);
     const settled = request.kind === 'report' ? this.#settledBefore(request) : null;
+    if (request.kind === 'report') this.#passDoubt(request);
     const withdraw = runner.ask(request, settled, done);
     if (request.kind === 'report') this.#reporting.add(runner);
     if (runner.leasesMax > 0) this.#options.available(request.worker);
     return withdraw;
+  }
+
+  /** Passes a doubt on before its report. If the leader changes in between, the runner repeats that report. */
+  #passDoubt({ worker, session, epoch, error }: RunnerReport): void {
+    const [text] = partsOfReason(error ?? null, 'doubt') ?? [];
+    const task = text ? this.#options.table.task(epoch) : undefined;
+    if (!text || task?.worker !== worker || task.incarnation !== session) return;
+    const doubt = { kind: 'error', text: clipText(text, DOUBT_LENGTH_MAX) } as const;
+    this.#options.send(worker, { type: 'doubted', incarnation: session, job: task.job, doubt });
   }
 
   /** Returns the earlier result if this report repeats a final report that was already answered. */

@@ -1,9 +1,9 @@
-/** The doubts of tasks and Masters reach the log, in virtual time. */
+/** The doubts of tasks reach the log, in virtual time. */
 import { expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
-import { MASTER_DOUBT, TASK_DOUBT } from './doubts.ts';
+import { TASK_DOUBT } from './doubts.ts';
 import { masterJobOf } from './master-client.ts';
 import { Scenario, type ScenarioOptions } from './scenario.ts';
 
@@ -24,10 +24,10 @@ function search(options: Partial<ScenarioOptions> = {}) {
   return { scenario, id: spec.id, view: () => must(world.auditor.table.job(spec.id), 'the job') };
 }
 
-test('a job has the doubts of its tasks and of its Master when it is done, each once', () => {
+test('a job has the doubt of its tasks when it is done, once', () => {
   const { scenario, id, view } = search();
   scenario.untilState(id, 'done', 60_000);
-  expect(view().doubts).toEqual([TASK_DOUBT, MASTER_DOUBT]);
+  expect(view().doubts).toEqual([TASK_DOUBT]);
 });
 
 test('a doubt that the leader has not recorded reaches its successor', () => {

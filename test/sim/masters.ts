@@ -20,7 +20,6 @@ import type {
 } from '../../src/protocol/interfaces/env.ts';
 import type { Output } from '../../src/state/model/job-types.ts';
 import type { AwakeTime } from './awake-time.ts';
-import { MASTER_DOUBT } from './doubts.ts';
 import { type Blobs, type EmittedRange, handleOfCollected } from './emission.ts';
 import { expectThat } from './violation.ts';
 
@@ -133,9 +132,7 @@ export class SimMasters {
     if (outputs === null) masterStates.finishes.add(`${job} ${rowsOf(taken)}`);
     if ((kept !== undefined && outputs !== null) || (defersSave && !endsJob)) {
       this.#kept.set(job, unsaved);
-      return done(
-        endsJob ? { kind: 'ended', count, state: null, stamp: 0, doubts: [MASTER_DOUBT] } : { kind: 'collected' },
-      );
+      return done(endsJob ? { kind: 'ended', count, state: null, stamp: 0 } : { kind: 'collected' });
     }
     // A Master that collected nothing has neither state nor result.
     if (taken.length === 0) return done({ kind: 'finished', result: null, stamp: 0 });
@@ -143,7 +140,7 @@ export class SimMasters {
     blobs.store(handle, (stored) => {
       if (stored === null) return done({ kind: 'failed', culprit: 'node', error: 'too few copies could be made' });
       const fields = { stamp: stored.stamp, dropped: { late: taken.length, untimed: 0 } };
-      if (endsJob) return done({ kind: 'ended', count, state: handle, ...fields, doubts: [MASTER_DOUBT] });
+      if (endsJob) return done({ kind: 'ended', count, state: handle, ...fields });
       done(
         outputs === null
           ? { kind: 'finished', result: handle, ...fields }

@@ -17,7 +17,7 @@ import { isNonRetryable } from '../../base/failures/non-retryable.ts';
 import { ABORT_GRACE_MS } from '../../base/limits.ts';
 import { textWithCauses } from '../../base/secrets/error-causes.ts';
 import { JobSecrets, ownSecrets } from '../../base/secrets/job-secrets.ts';
-import type { Point } from '../../base/types.ts';
+import type { JobId, Point } from '../../base/types.ts';
 import type { TaskContext } from '../../jobtype/client.ts';
 import { concurrencyOf } from '../../jobtype/each-declaration.ts';
 import type { BatchTask } from '../../jobtype/pipeline.ts';
@@ -25,6 +25,7 @@ import type { OutputTicket } from '../../protocol/api/tasks.ts';
 import type { ExecutorEnding } from '../../protocol/interfaces/env.ts';
 import { windowEnd } from '../../state/job/lease.ts';
 import { codeHasPlainValues } from '../../state/model/edition.ts';
+import { reasonFor } from '../../state/model/reasons.ts';
 import { timeoutReason } from '../../worker/jobhost/process/attempt.ts';
 import { refusalText } from '../../worker/jobhost/protocol/refused-rows.ts';
 import { SharedProgress } from '../../worker/jobhost/protocol/shared-progress.ts';
@@ -98,6 +99,9 @@ const { mask } = ownSecrets();
 
 const RELEASED: Ending = { ending: 'release', error: '' };
 
+/** A doubt that came after its task had ended, which the job's next task reports. The log has all others. */
+let lateDoubt: { readonly job: JobId; readonly text: string } | null = null;
+
 export class RunnerAttempt {
   readonly #options: RunnerAttemptOptions;
   readonly #progress: SharedProgress;
@@ -123,6 +127,8 @@ export class RunnerAttempt {
    * Set once a node has refused an output as too large. No later output is sent, since its points would leave a gap.
    */
   #refusal: Ending | null = null;
+  /** The text of the task's first doubt. */
+  #doubt: string | null = null;
 
   constructor(options: RunnerAttemptOptions) {
     const { order, worker, deadline } = options;
@@ -144,6 +150,10 @@ export class RunnerAttempt {
       nudge: () => this.#report(),
       reportTimer: this.#reportTimer,
       log: (line) => this.#log(line),
+      doubt: ({ text }) => {
+        if (this.#hasReturned) lateDoubt = { job: order.job, text };
+        else this.#doubt ??= text;
+      },
       secret: new JobSecrets({ namespace: order.namespace ?? null, variables: {} }, (value) => mask.add(value)).forCode,
       data: (signal) => {
         this.#checkpoints = isWhole ? this.#makeCheckpoints(signal) : null;
@@ -192,7 +202,7 @@ export class RunnerAttempt {
   async run(): Promise<void> {
     const { epoch, options } = this.#options.order;
     const interval = setInterval(() => this.#report(), options.commitIntervalMs);
-    const ending = await this.#workInTime();
+    const ending = this.#withDoubt(await this.#workInTime());
     // Do not call `this.stop()`: code that has finished must not see its signal abort.
     this.#progress.stop();
     this.#task.wake();
@@ -206,10 +216,21 @@ export class RunnerAttempt {
     const spent = this.#calls === null ? {} : { spent: this.#calls.meter.spent };
     const outputs = await this.#store(cursor);
     await this.#output.end((this.#refusal ?? ending).ending);
-    const unstored = this.#task.unhandledRefusal === null ? (this.#refusal ?? RELEASED) : ending;
+    const unstored =
+      this.#task.unhandledRefusal === null && this.#doubt === null ? (this.#refusal ?? RELEASED) : ending;
     if (outputs === null)
       this.#options.ended({ epoch, cursor: this.#reported, begun, outputs: [], ...unstored, ...spent });
     else this.#options.ended({ epoch, cursor, begun, outputs, ...ending, error: mask.hide(ending.error), ...spent });
+  }
+
+  /** A report has no field for a doubt, so the task fails with its text. A refusal of rows cancels the job anyway. */
+  #withDoubt(ending: Ending): Ending {
+    if (lateDoubt?.job === this.#options.order.job) {
+      this.#doubt ??= lateDoubt.text;
+      lateDoubt = null;
+    }
+    if (this.#doubt === null || this.#task.unhandledRefusal !== null) return ending;
+    return { ending: 'fail', error: reasonFor('doubt', mask.hide(this.#doubt)) };
   }
 
   /** Records a commit, which allows the code to begin points below `limit`. */

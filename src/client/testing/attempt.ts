@@ -6,6 +6,7 @@ import type { RecordBatch } from 'apache-arrow';
 import type { Units } from '../../base/services/spending.ts';
 import type { ClientClass } from '../../jobtype/exported-type.ts';
 import { Meter } from '../../jobtype/meter.ts';
+import type { Doubt } from '../../state/model/doubts.ts';
 import { codeHasPlainValues } from '../../state/model/edition.ts';
 import { SharedProgress } from '../../worker/jobhost/protocol/shared-progress.ts';
 import type { WorkOrder } from '../../worker/jobhost/thread/task/task-state.ts';
@@ -26,6 +27,7 @@ interface AttemptOptions {
   readonly checkpoint?: SavedCheckpoint | null;
   readonly log: (line: string) => void;
   readonly warn?: (text: string) => void;
+  readonly doubt?: (doubt: Doubt) => void;
   readonly secret: (name: string) => string;
   readonly onOutput?: MemoryData['onOutput'];
   readonly step: (step: Step, state: AttemptState) => void;
@@ -43,7 +45,7 @@ interface Attempted extends ReturnType<SteppedTask['finish']>, AttemptState {
 
 /** @throws what `work` throws */
 export async function attempt(options: AttemptOptions): Promise<Attempted> {
-  const { type, isWhole, order, input, checkpoint, log, warn, secret, step } = options;
+  const { type, isWhole, order, input, checkpoint, log, warn, doubt, secret, step } = options;
   const { cursor, end, options: job } = order;
   const limitAfter = (committed: number): number => (isWhole ? end : Math.min(committed + job.commitEvery, end));
   const progress = SharedProgress.create(cursor, limitAfter(cursor), end, Number.POSITIVE_INFINITY);
@@ -61,6 +63,7 @@ export async function attempt(options: AttemptOptions): Promise<Attempted> {
       nudge: () => progress.commit(progress.cursor, limitAfter(progress.cursor)),
       log,
       warn,
+      doubt,
       secret,
       data: () => data,
       meter: () => meter,

@@ -34,7 +34,7 @@ export async function findChange({ module, metadata, secrets, calm, crashed }: R
       log: () => {},
       secret: secretFrom(secrets),
     };
-    return comparableRows(await collectAll({ declared, master }, emitted, job, () => {}, restores));
+    return comparableRows(await collectAll({ declared, master }, emitted, job, () => {}, restores ? () => {} : null));
   };
   // A Master may need fields of its plan, which `checkDelivery` does not run.
   const expected = await resultOf(calm[0], false).catch(() => null);

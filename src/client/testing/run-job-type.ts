@@ -13,6 +13,7 @@ import { mergeFields } from '../../state/model/spec-changes.ts';
 import { attempt } from './attempt.ts';
 import { checkedOptions, emittedRows, type Row, rangeOf, type TestedJob, tableOf } from './tested-job.ts';
 import { planOf, preflightOf, resultOf } from './tested-master.ts';
+import { TestedPreparer } from './tested-preparer.ts';
 import { secretFrom } from './tested-secrets.ts';
 import { tablesOf } from './tested-tables.ts';
 
@@ -58,7 +59,7 @@ export type JobTypeExports = (new () => object) | Readonly<Record<string, unknow
  * With the option `dryRun`, the code only describes what it would do, in `lines`. On a Master, only `preflight`,
  * `plan` and `broadcastTables` are called.
  *
- * @throws what `work`, the Master or the Partition throws.
+ * @throws what `work`, the Master or the Partition throws, and an error for each loss with which a job would not succeed.
  */
 export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): Promise<JobTypeRun> {
   const module = typeof jobType === 'function' ? { jobType } : jobType;
@@ -68,7 +69,8 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
   const { options, delivery } = await checkedOptions(describeExports(module), job);
   const { lines, mask, log, secret } = openLog(job);
   const given = job.end === undefined || job.input !== undefined ? null : rangeOf(job, null);
-  const ofPreflight = await preflightOf(exported.master, {
+  const preparer = new TestedPreparer(exported.master);
+  const ofPreflight = await preflightOf(preparer, {
     id,
     metadata: job.metadata ?? {},
     delivery,
@@ -78,10 +80,11 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
   });
   const warnings = [exportsWarning(module) ?? [], ofPreflight].flat();
   const table = await tableOf(job.input);
-  const { input, fields = {}, ...range } = await planOf(exported, job, { id, log, secret, table, mask });
+  const { input, fields = {}, ...range } = await planOf(exported, job, { id, log, secret, table, mask }, preparer);
   const metadata = mergeFields(job.metadata ?? {}, fields);
-  const tables = await tablesOf(exported, { id, metadata, log, secret }, job.datasets);
+  const tables = await tablesOf(exported, { id, metadata, log, secret }, job.datasets, preparer);
   const points: Point[] = [];
+  const losses: string[] = [];
   // Without points, there is no task.
   const ended =
     range.start === range.end
@@ -103,12 +106,14 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
           tables,
           log,
           warn: (text) => void (warnings.includes(text) || warnings.push(text)),
+          doubt: ({ text }) => void losses.push(text),
           secret,
           step: ({ points: got }) => {
             if (got !== null) for (let point = got.start; point < got.end; point++) points.push(point);
           },
         });
   if (ended?.ending === 'fail') throw new PolarisError('BAD_OPTION', ended.error);
+  if (losses.length > 0) throw new PolarisError('BAD_OPTION', losses[0]);
   const emitted = (await ended?.data.outputs()) ?? [];
   const run = {
     points,
@@ -123,7 +128,10 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
   if (exported.partition === null) {
     const all = [...warnings];
     const endRefusal = refusalOfEnd({ options });
-    const result = await resultOf(exported, emitted, context, (text) => all.push(text), endRefusal);
+    const result = await resultOf(exported, emitted, context, (text) => all.push(text), {
+      endRefusal,
+      preparedFields: preparer.fields,
+    });
     return { ...run, result, ...(all.length > 0 && { warnings: all }) };
   }
   // Imported on demand: it needs Arrow.

@@ -2,6 +2,7 @@
  * Runs the Master of a tested job: plans its range and collects its outputs, simulating a leader change after each.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { RecordBatch, Table } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import type { Mask } from '../../base/secrets/mask.ts';
@@ -9,14 +10,16 @@ import { droppedRowsOf } from '../../base/tables/dropped-rows.ts';
 import type { Range } from '../../base/types.ts';
 import { withCommonColumns } from '../../data/arrow/table-shape.ts';
 import { tableRows } from '../../data/rows/original-rows.ts';
-import { type ExportedType, hasPlainMaster, type MasterClass } from '../../jobtype/exported-type.ts';
+import { type ExportedType, hasPlainMaster } from '../../jobtype/exported-type.ts';
 import type { Batches, CollectingJob, PlannedJob, StartingJob } from '../../jobtype/master.ts';
 import { droppedText } from '../../protocol/api/dropped-text.ts';
 import { codeHasPlainValues } from '../../state/model/edition.ts';
 import { plannedRange } from '../../state/model/planned-range.ts';
+import type { Prepared } from '../../state/model/prepared-fields.ts';
 import type { MetadataFields } from '../../state/model/spec-changes.ts';
-import { doubtsAboutEnd, type MasterExports, newMaster } from '../../worker/jobhost/masters/called-master.ts';
+import { type MasterExports, newMaster } from '../../worker/jobhost/masters/called-master.ts';
 import { collectBatch } from '../../worker/jobhost/masters/collect-call.ts';
+import { FieldGuard } from '../../worker/jobhost/masters/field-guard.ts';
 import { checkedPlan } from '../../worker/jobhost/masters/master-answers.ts';
 import { eachBatch } from '../../worker/jobhost/masters/master-batches.ts';
 import { callFinish } from '../../worker/jobhost/masters/master-files.ts';
@@ -27,6 +30,7 @@ import { restoreChecked } from '../../worker/jobhost/masters/restore-check.ts';
 import { arrayOf } from '../whole-reads.ts';
 import type { Emitted } from './memory-data.ts';
 import { NEW_JOB, type Row, rangeOf, rowsIn, TESTED, type TestedJob } from './tested-job.ts';
+import { TestedPreparer } from './tested-preparer.ts';
 
 /** The points of a job, and the rows that its code can read. */
 interface TestedPlan extends Range {
@@ -37,12 +41,12 @@ interface TestedPlan extends Range {
 
 /** Runs the `preflight` of the Master, if there is one. Resolves with its warnings. */
 export async function preflightOf(
-  type: MasterClass | null,
+  preparer: TestedPreparer,
   job: Omit<StartingJob, 'warn'>,
 ): Promise<readonly string[]> {
   const warnings: string[] = [];
-  if (typeof type?.prototype.preflight !== 'function') return warnings;
-  await new type().preflight?.({ ...job, warn: (text) => void warnings.push(String(text)) });
+  const warn = (text: string): void => void warnings.push(String(text));
+  await preparer.call('preflight', async (master) => master.preflight?.({ ...job, warn }));
   return warnings;
 }
 
@@ -59,9 +63,10 @@ export async function planOf(
     mask,
     ...context
   }: Pick<PlannedJob, 'id' | 'log' | 'secret'> & { readonly table: Table | null; readonly mask: Mask },
+  preparer = new TestedPreparer(exported.master),
 ): Promise<TestedPlan> {
-  const master = job.end !== undefined || exported.master === null ? null : new exported.master();
-  if (typeof master?.plan !== 'function') return { ...rangeOf(job, table?.numRows ?? null), input: table };
+  if (job.end !== undefined || typeof exported.master?.prototype.plan !== 'function')
+    return { ...rangeOf(job, table?.numRows ?? null), input: table };
   const dataset = async (name: string): Promise<Table> => {
     const found = (await datasetOf(job.datasets, name)) ?? table;
     if (found !== null) return found;
@@ -71,7 +76,8 @@ export async function planOf(
     );
   };
   const rows = async (name: string): Promise<number> => (await dataset(name)).numRows;
-  const made = await planWithoutSecrets(master, { ...context, metadata: job.metadata ?? {}, datasets: { rows } }, mask);
+  const planning = { ...context, metadata: job.metadata ?? {}, datasets: { rows } };
+  const made = (await preparer.call('plan', (master) => planWithoutSecrets(master, planning, mask))) ?? undefined;
   if (codeHasPlainValues(exported.declared, NEW_JOB)) checkPlainMetadata(made?.metadata);
   const { inputRows, ...rest } = typeof made === 'object' && made !== null ? made : { inputRows: undefined };
   const planned = inputRows === undefined ? null : await storedRows(inputRows);
@@ -100,53 +106,65 @@ async function storedBatches(batches: StoredBatches): Promise<RecordBatch[]> {
   return withCommonColumns(await arrayOf(batches));
 }
 
-/**
- * The result of the job; null when the Master collects nothing.
- * @param endRefusal the error of `endJob`, if this job cannot end early
- */
+interface Collection extends Prepared {
+  /** The error of `endJob`, if this job cannot end early. */
+  readonly endRefusal?: string | null;
+}
+
+/** The result of the job; null when the Master collects nothing. */
 export async function resultOf(
   exported: ExportedType,
   emitted: readonly Emitted[],
   job: CollectingJob,
   warn: (text: string) => void,
-  endRefusal: string | null = null,
+  collection: Collection = {},
 ): Promise<Row[] | null> {
   const { declared, master } = exported;
   if (master === null || typeof master.prototype.collect !== 'function') return null;
-  const result = await collectAll({ declared, master }, emitted, job, warn, true, endRefusal);
+  const differences: string[] = [];
+  const differs = (text: string): void => void differences.push(text);
+  const result = await collectAll({ declared, master }, emitted, job, warn, differs, collection);
+  if (differences.length > 0) {
+    const uncrashed = await collectAll({ declared, master }, emitted, job, () => {}, null, collection);
+    if (!isDeepStrictEqual(result.flatMap(tableRows), uncrashed.flatMap(tableRows)))
+      throw new PolarisError('BAD_OPTION', `a crash changes the result: ${differences[0]}`);
+    warn(`a crash would pause the job: ${differences[0]}`);
+  }
   // A job that reads this result would get these values.
   return hasPlainMaster(exported, NEW_JOB) ? (result.flatMap(tableRows) as Row[]) : rowsIn(result);
 }
 
-/** Returns what `finish` returns. With `restores`, a new instance continues from the saved state after each output. */
+/**
+ * Returns what `finish` returns.
+ * @param differs gets what `restore` has changed. Unless it is null, a new instance continues from the saved state after
+ *   each output.
+ */
 export async function collectAll(
   type: MasterExports,
   emitted: readonly Emitted[],
   job: CollectingJob,
   warn: (text: string) => void,
-  restores: boolean,
-  endRefusal: string | null = null,
+  differs: ((text: string) => void) | null,
+  { endRefusal = null, preparedFields }: Collection = {},
 ): Promise<RecordBatch[]> {
   let called = newMaster(type, NEW_JOB);
-  let loss: string | undefined;
-  let doubt: string | undefined;
+  let guard = new FieldGuard(called.master, preparedFields);
   let hasEndedJob = false;
   for (const { start, end, batch } of emitted) {
     if (hasEndedJob) break;
     if (batch.numRows === 0) continue;
-    hasEndedJob = await collectBatch(called, batch, { ...job, start, end }, endRefusal);
-    if (!restores || called.master.state === undefined) continue;
+    hasEndedJob = await guard.during('collect', () => collectBatch(called, batch, { ...job, start, end }, endRefusal));
+    if (differs === null || called.master.state === undefined) continue;
     const state = await storedBatches(await stateOf(called));
     called = newMaster(type, NEW_JOB);
+    guard = new FieldGuard(called.master, preparedFields);
     const difference = state.length > 0 ? await restoreChecked(called, state) : null;
-    if (difference?.isLoss) loss ??= difference.text;
-    else doubt ??= difference?.text;
+    guard.restored();
+    if (difference !== null) differs(difference);
   }
-  if (loss !== undefined) warn(`a crash would pause the job: ${loss}`);
-  else if (doubt !== undefined) warn(`a crash may change the result: ${doubt}`);
-  if (hasEndedJob) for (const { text } of doubtsAboutEnd(called)) warn(text);
   const { master, isPlain } = called;
-  const result = await storedBatches(eachBatch(await callFinish(called, job), { isPlain }));
+  const finish = async () => storedBatches(eachBatch(await callFinish(called, job), { isPlain }));
+  const result = await guard.during('finish', finish);
   const dropped = droppedRowsOf(master);
   if (dropped !== undefined) warn(droppedText(dropped));
   return result;

@@ -5,11 +5,12 @@
 import type { Table } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import type { ExportedType } from '../../jobtype/exported-type.ts';
-import type { BroadcastingJob } from '../../jobtype/master.ts';
+import type { BroadcastingJob, BroadcastTables } from '../../jobtype/master.ts';
 import { codeHasPlainValues } from '../../state/model/edition.ts';
 import type { SharedTable } from '../../worker/jobhost/thread/data/table-cache.ts';
 import { arrayOf } from '../whole-reads.ts';
 import { NEW_JOB, type Row, type TestedJob } from './tested-job.ts';
+import { TestedPreparer } from './tested-preparer.ts';
 
 export interface TestedTable {
   readonly name: string;
@@ -21,6 +22,7 @@ export async function tablesOf(
   exported: ExportedType,
   job: BroadcastingJob,
   datasets: TestedJob['datasets'] = {},
+  preparer = new TestedPreparer(exported.master),
 ): Promise<readonly TestedTable[]> {
   const type = exported.master;
   if (typeof type?.prototype.broadcastTables !== 'function') return [];
@@ -31,7 +33,7 @@ export async function tablesOf(
     import('../../worker/jobhost/thread/data/table-cache.ts'),
     import('../../data/arrow/table-shape.ts'),
   ]);
-  return mapTables(new type(), job, async (name, source) => {
+  const convert = async (name: string, source: BroadcastTables[string]): Promise<TestedTable> => {
     const isDataset = typeof source === 'string';
     if (isDataset && !Object.hasOwn(datasets, source))
       throw new PolarisError('NOT_FOUND', `the test has no dataset "${source}": name its rows in \`datasets\``);
@@ -40,7 +42,8 @@ export async function tablesOf(
       ? eachBatch(datasets[source])
       : eachBatch(source, { use: 'table', isPlain: codeHasPlainValues(exported.declared, NEW_JOB) });
     return { name, table: await readTable(withCommonColumns(await arrayOf(batches))) };
-  });
+  };
+  return (await preparer.call('broadcastTables', (master) => mapTables(master, job, convert))) ?? [];
 }
 
 /** Datasets in a form that can be sent to a thread: plain rows, or an Arrow stream. */

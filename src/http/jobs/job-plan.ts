@@ -22,6 +22,7 @@ import { isFunction } from '../../state/model/job-code.ts';
 import { readsPlainInput } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { plannedRange, rangeWithin } from '../../state/model/planned-range.ts';
+import { joinPrepared } from '../../state/model/prepared-fields.ts';
 import { mustBeApproved } from '../../state/model/requirements.ts';
 import { OPEN_END } from '../../state/model/stream-types.ts';
 import { typeOfJob } from '../code/sent-code.ts';
@@ -83,7 +84,8 @@ export async function withPlan(
   const version = input === null ? undefined : versions.get(input);
   const dataset = input === null || version === undefined ? null : { name: input, version };
   const planned = { input: dataset, start, end, ...(made.metadata && { metadata: made.metadata }) };
-  return { ...submission, job: { ...job, planned }, body: { ...body, planned } };
+  const prepared = joinPrepared(job.preparedFields, made.preparedFields);
+  return { ...submission, job: { ...job, planned, ...prepared }, body: { ...body, planned } };
 }
 
 /** Whether a Master has to choose the points. */

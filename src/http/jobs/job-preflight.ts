@@ -6,10 +6,12 @@
  * postpones the preflight to the start of the job.
  */
 
+import { unescape as unescapeQuery } from 'node:querystring';
 import type { FastifyRequest } from 'fastify';
 import { CLIENT_TIMEOUT_MS, CLIENT_TRY_MS } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import type { PreflightOrder } from '../../protocol/interfaces/env.ts';
+import { joinPrepared } from '../../state/model/prepared-fields.ts';
 import { passingCause } from '../../worker/jobhost/masters/master-answers.ts';
 import type { Planner } from '../../worker/jobhost/masters/master-planner.ts';
 import { typeOfJob } from '../code/sent-code.ts';
@@ -21,8 +23,9 @@ import { checkTyped, deliveryOf } from './type-check.ts';
 /** Timeout of a preflight. It is shorter than two attempts of a client, so that the second one gets the answer. */
 export const PREFLIGHT_WAIT_MS = 2 * CLIENT_TRY_MS - 1_000;
 
-/** Carries the outcome to the leader. It counts only in a forwarded request. */
+/** These carry the outcome to the leader. They count only in a forwarded request. */
 const HEADER = 'polaris-preflight';
+const FIELDS_HEADER = 'polaris-prepared-fields';
 
 /**
  * Recent preflights that a client's retry can join, keyed by the node's planner and the order. Each is removed within
@@ -59,19 +62,26 @@ export async function withPreflight(
     ...(startsLater && { startsLater }),
     ...(code && { code }),
   };
-  if (!mayPostpone) return { ...job, preflight: { isPostponed: false, warnings: await planner.preflight(order) } };
-  return { ...job, preflight: await joined(planner, order, () => checkInTime(planner, order)) };
+  const preflight = mayPostpone
+    ? await joined(planner, order, () => checkInTime(planner, order))
+    : { isPostponed: false, ...(await planner.preflight(order)) };
+  return { ...job, preflight, ...joinPrepared(job.preparedFields, preflight.preparedFields) };
 }
 
-/** Returns the headers that tell the leader that the preflight has run. */
-export function preflightHeaders({ preflight }: CheckedJob): Readonly<Record<string, string>> {
-  return preflight === undefined ? {} : { [HEADER]: preflight.isPostponed ? 'postponed' : 'passed' };
+/** Returns the headers that tell the leader that the preflight has run, and what it and the plan have changed. */
+export function preflightHeaders({ preflight, preparedFields }: CheckedJob): Readonly<Record<string, string>> {
+  return {
+    ...(preflight && { [HEADER]: preflight.isPostponed ? 'postponed' : 'passed' }),
+    ...(preparedFields && { [FIELDS_HEADER]: encodeURI(preparedFields.join()) }),
+  };
 }
 
 /** The job with the preflight of the node that forwarded it. That node keeps the warnings. */
 export function withForwardedPreflight(job: CheckedJob, request: FastifyRequest): CheckedJob {
-  const told = isForwarded(request) ? request.headers[HEADER] : undefined;
-  return told === undefined ? job : { ...job, preflight: { isPostponed: told !== 'passed', warnings: [] } };
+  if (!isForwarded(request)) return job;
+  const { [HEADER]: told, [FIELDS_HEADER]: fields = '' } = request.headers;
+  const preflight = told !== undefined && { preflight: { isPostponed: told !== 'passed', warnings: [] } };
+  return { ...job, ...preflight, ...joinPrepared(unescapeQuery(String(fields)).split(',')) };
 }
 
 /**
@@ -111,7 +121,7 @@ function checkInTime(planner: Planner, order: PreflightOrder): Promise<Preflight
     void planner
       .preflight(order, late.signal)
       .then(
-        (warnings) => resolve({ isPostponed: false, warnings }),
+        (passed) => resolve({ isPostponed: false, ...passed }),
         (thrown: unknown) => {
           const cause = passingCause(thrown);
           if (cause === null) reject(thrown);

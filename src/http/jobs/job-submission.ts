@@ -16,6 +16,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
 import { isRunner } from '../../base/ids/runner-id.ts';
 import { CANDIDATES_MAX } from '../../base/limits.ts';
+import { SINCE } from '../../base/protocol.ts';
 import { readTraceparent } from '../../base/services/traceparent.ts';
 import { abridgedList } from '../../base/text/cut-text.ts';
 import { nearestName } from '../../base/text/nearest-name.ts';
@@ -27,6 +28,7 @@ import { editionOf } from '../../state/model/edition.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec, ScheduledSpec, StartStep } from '../../state/model/job-types.ts';
 import { offersPipeline } from '../../state/model/pipelines.ts';
+import { joinPrepared } from '../../state/model/prepared-fields.ts';
 import { UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
@@ -217,9 +219,11 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     throw new PolarisError('BAD_OPTION', `${needs}, because a job over a stream drops its outputs`);
   }
   const workerProtocol = workerProtocolOf(type, metadata) ?? workerProtocolOfEdition({ ...spec, ...edition }, type);
+  const storesFields = id !== null && context.api.refusalBefore(SINCE.preparedFields) === null;
   const { namespace } = context;
   return {
     ...typed,
+    ...(storesFields && joinPrepared(job.preparedFields)),
     ...points,
     ...edition,
     namespace,

@@ -31,6 +31,7 @@ import { EDITION } from '../../state/model/edition.ts';
 import { CODE_OFFER, isSentType, type JobCode } from '../../state/model/job-code.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
+import type { Prepared } from '../../state/model/prepared-fields.ts';
 import { partsOf } from '../../state/namespaces/namespace.ts';
 
 export const UUID_V4 = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
@@ -76,7 +77,7 @@ export interface Submission extends ParsedJob, ReuseFields {
   readonly points: PointList | null;
 }
 
-export interface PreflightOutcome {
+export interface PreflightOutcome extends Prepared {
   /** The preflight gave no answer, so it must run when the job starts. */
   readonly isPostponed: boolean;
   readonly warnings: readonly string[];
@@ -92,7 +93,7 @@ export interface SentCode {
 }
 
 /** A job that passed all checks that need no cluster state. The leader adds the rest of its spec. */
-export interface CheckedJob extends Omit<ParsedJob, 'name' | 'options'> {
+export interface CheckedJob extends Omit<ParsedJob, 'name' | 'options'>, Prepared {
   /** Whether the request sets this option. If not, the job type may have a default of its own. */
   readonly hasCommitEvery: boolean;
   readonly hasDelivery: boolean;

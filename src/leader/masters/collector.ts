@@ -38,7 +38,6 @@ import {
   HELD_BACK_MAX,
   mayCollect,
 } from './collection-planner.ts';
-import { recordDoubt } from './doubt-recorder.ts';
 import { BusyTimer, type MasterLoad } from './master-load.ts';
 import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 
@@ -312,7 +311,6 @@ export class Collector {
     const outputs = order.outputs ?? [];
     const at = this.#options.stamp();
     const counts = 'dropped' in ending && ending.dropped && { dropped: ending.dropped };
-    for (const doubt of ending.doubts ?? []) recordDoubt(this.#options, job, doubt);
     switch (ending.kind) {
       case 'collected':
         watch.nextStepAt = 0;

@@ -1,5 +1,5 @@
 /**
- * Records the doubts that workers and Masters report about a job (state/model/doubts.ts).
+ * Records the doubts that workers report about a job (state/model/doubts.ts).
  */
 import type { JobId } from '../../base/types.ts';
 import type { LeaderContext } from '../../protocol/interfaces/leader-context.ts';
@@ -18,7 +18,7 @@ export function recordDoubt(
   { table, stamp, propose }: RecorderContext,
   id: JobId,
   doubt: Doubt,
-  settled: () => void = () => {},
+  settled: () => void,
 ): void {
   const job = table.job(id);
   if (job === undefined || hasDoubt(job.doubts, doubt.kind)) return settled();

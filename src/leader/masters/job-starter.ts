@@ -10,6 +10,7 @@
 
 import { unreachable } from '../../base/assert.ts';
 import { IndexedHeap } from '../../base/collections/indexed-heap.ts';
+import { SINCE } from '../../base/protocol.ts';
 import { isoTime } from '../../base/text/iso-time.ts';
 import type { JobId } from '../../base/types.ts';
 import type { Executor, StartOrder, StartResult } from '../../protocol/interfaces/env.ts';
@@ -148,7 +149,8 @@ export class JobStarter {
     switch (result.kind) {
       case 'ready': {
         for (const warning of result.warnings) log.warn({ job: id, warning }, 'preflight-warning');
-        const { plan, placedPause, tables } = result;
+        const { plan, placedPause, tables, preparedFields } = result;
+        const storesFields = this.#options.table.protocol >= SINCE.preparedFields;
         return this.#propose(starting, {
           kind: 'start-job',
           at: stamp(),
@@ -157,6 +159,7 @@ export class JobStarter {
           pauseAfter,
           ...(placedPause && { placedPause }),
           ...(tables && { tables }),
+          ...(preparedFields && storesFields && { preparedFields }),
         });
       }
       case 'held':

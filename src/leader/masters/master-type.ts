@@ -29,7 +29,16 @@ export function noMaster({ name }: JobSpec, able = ''): string {
  * it is just files for a program.
  */
 export function masterJob(spec: JobSpec): MasterJob {
-  const { id, name, namespace, metadata, options, code } = spec;
+  const { id, name, namespace, metadata, options, code, preparedFields } = spec;
   const sent = code && isSentType(name) && { code };
-  return { job: id, name, namespace, metadata, memoryMb: options.memoryMb, ...sent, ...editionOf(spec) };
+  return {
+    job: id,
+    name,
+    namespace,
+    metadata,
+    memoryMb: options.memoryMb,
+    ...sent,
+    ...editionOf(spec),
+    ...(preparedFields && { preparedFields }),
+  };
 }

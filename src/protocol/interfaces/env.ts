@@ -33,6 +33,7 @@ import type {
   Tolerance,
 } from '../../state/model/job-types.ts';
 import type { LateOutcome } from '../../state/model/overtaken.ts';
+import type { Prepared } from '../../state/model/prepared-fields.ts';
 import type { SinkDetails } from '../../state/model/sink-types.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
@@ -304,7 +305,7 @@ export type Inspection =
   | { readonly kind: 'failed'; readonly isOutage: boolean; readonly error: string };
 
 /** A job, as far as a call of its Master needs it. */
-export interface MasterJob extends Omit<MasterCall, 'kind' | 'report' | 'instance' | 'lacksRows'> {
+export interface MasterJob extends Omit<MasterCall, 'kind' | 'report' | 'instance' | 'lacksRows'>, Prepared {
   readonly job: JobId;
 }
 
@@ -341,6 +342,7 @@ export type StartResult =
       readonly warnings: readonly string[];
       readonly placedPause?: PlacedPause;
       readonly tables?: readonly StampedTable[];
+      readonly preparedFields?: readonly string[];
     }
   /** A service, the job host or this node was not available. */
   | { readonly kind: 'held'; readonly reason: string }
@@ -360,7 +362,7 @@ export interface CollectOrder extends MasterJob {
   readonly unsaved?: number;
   /** The instance saves no state after these outputs, unless it ends the job. */
   readonly defersSave?: boolean;
-  /** The order fails if `restore` loses a saved value. Otherwise that is only logged. */
+  /** The order fails if `restore` changes a saved value, or if the Master reads a prepared field. */
   readonly checksRestore?: boolean;
   /** If set, `endJob` throws an error with this text. */
   readonly endRefusal?: string;
@@ -389,12 +391,7 @@ interface StoredByMaster {
 }
 
 /** The result of an order, already durable. */
-export type CollectResult = CollectEnding & {
-  /** The doubts about the instance of the Master, if it has any. */
-  readonly doubts?: readonly Doubt[];
-};
-
-type CollectEnding =
+export type CollectResult =
   /** An empty state or result is null, with stamp 0. `saveMs` is the time that writing and storing the state took. */
   | ({ readonly kind: 'folded'; readonly state: Handle | null; readonly saveMs?: number } & StoredByMaster)
   /** The job keeps the outputs, for good or until the next save, so there is nothing to store. */

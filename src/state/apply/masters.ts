@@ -119,10 +119,15 @@ function masterFailed(job: Job, { epoch, error, hasLossyRestore }: CommandOf<'ma
   return OK;
 }
 
+/** A mistake of a Client would repeat in further tasks, so it also pauses the job. A resume keeps the doubt. */
 function doubtJob(job: Job, { doubt }: CommandOf<'doubt-job'>): Outcome {
   if (hasDoubt(job.doubts, doubt.kind)) return OK;
   job.doubts = Object.freeze([...job.doubts, doubt]);
   job.emit({ kind: 'job-annotated', job: job.spec.id });
+  const hasPointsLeft = (job.isOpenEnded || job.frontier < job.end || job.freshPoints > 0) && !isEndedByMaster(job);
+  const isOfClient = doubt.kind === 'emit' || doubt.kind === 'error';
+  if (isOfClient && hasPointsLeft && job.state === 'running' && job.supports('pausingDoubts'))
+    job.transition('paused', reasonFor('doubt', doubt.text));
   return OK;
 }
 

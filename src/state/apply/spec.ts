@@ -13,6 +13,7 @@ import { isSentType } from '../model/job-code.ts';
 import type { JobSpec, Settings } from '../model/job-types.ts';
 import type { Refusal } from '../model/outcomes.ts';
 import { OK, type Outcome, refused } from '../model/outcomes.ts';
+import { joinPrepared } from '../model/prepared-fields.ts';
 import { awaitsStart, startedSpec, withFields, withPlacedPause, withSettings } from '../model/spec-changes.ts';
 import { clipApplied, utf8Length } from '../model/text.ts';
 import type { State } from '../registries/state.ts';
@@ -48,7 +49,8 @@ function startFailed(job: Job, { error }: CommandOf<'start-failed'>): Outcome {
   return OK;
 }
 
-function start(job: Job, { at, plan, pauseAfter, placedPause, tables }: CommandOf<'start-job'>, state: State): Outcome {
+function start(job: Job, command: CommandOf<'start-job'>, state: State): Outcome {
+  const { at, plan, pauseAfter, placedPause, tables, preparedFields } = command;
   // Discard the result if the job was paused in the meantime. It is planned again when it is resumed.
   if (!awaitsStart(job) || (job.spec.awaits === 'plan') !== (plan !== null)) return notStarting(job);
   if ((job.spec.broadcasts === true) !== (tables !== undefined)) return notStarting(job);
@@ -60,7 +62,8 @@ function start(job: Job, { at, plan, pauseAfter, placedPause, tables }: CommandO
     const lost = state.blobs.refusalOfInput(handle, stamp);
     if (lost !== null) return refused('BLOB_CONDEMNED', lost);
   }
-  const refusal = replaceSpec(state, job, () => withPlacedPause(startedSpec(job.spec, plan, tables), placedPause));
+  const prepared = { ...job.spec, ...joinPrepared(job.spec.preparedFields, preparedFields) };
+  const refusal = replaceSpec(state, job, () => withPlacedPause(startedSpec(prepared, plan, tables), placedPause));
   if (refusal !== null) return refusal;
   job.announce();
   startIfEmpty(job, at);

@@ -27,6 +27,7 @@ import {
   metadata,
   namespaceName,
   placedPause,
+  preparedFields,
   range,
   settings,
   stampedCode,
@@ -219,6 +220,7 @@ export const SPEC_COMMANDS = {
       pauseAfter: since(7, changed(controls.pauseAfter), undefined),
       placedPause,
       tables: stampedTables,
+      preparedFields,
     },
   }),
   /** Pauses a job with the error of its preflight or plan. They run again when the job is resumed. */

@@ -1,12 +1,12 @@
 /**
- * The log stores the index, so the order must not change.
- * - `restore`: a restored Master differs from the one that was saved.
+ * A doubt is a loss that Polaris has seen, so a job that has one does not succeed. The log stores the index of its kind,
+ * so the order must not change.
  * - `emit`: the result lacks rows that the code has made.
- * - `finish`: a Master has ended its job, and has no method that could deliver what it found.
- * - `field`: one instance of a Master sets a field, and another one reads it.
+ * - `error`: an error came after its points were acknowledged, or a runner has reported a loss.
+ * - `restore`, `finish` and `field`: a mistake of a Master. Only nodes of protocols 12 and 13 report these, and newer
+ *   ones pause the job.
  * - `join`: a broadcast column and an input column hold their integers in different types. Only workers of protocol 12
  *   report it, and newer ones log a warning.
- * - `error`: a task has failed by an error that may belong to one of its acknowledged points.
  */
 export const DOUBT_KINDS = ['restore', 'emit', 'finish', 'field', 'join', 'error'] as const;
 export type DoubtKind = (typeof DOUBT_KINDS)[number];

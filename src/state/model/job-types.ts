@@ -241,6 +241,8 @@ export interface JobSpec {
   readonly concurrency?: number;
   /** The tables, once the job has started. Their blobs are referenced as long as the job exists. */
   readonly tables?: readonly BroadcastTable[];
+  /** The fields that its Master has changed before the start (prepared-fields.ts). It is ignored when submits are compared. */
+  readonly preparedFields?: readonly string[];
   /** The defaults that the job's code gets (edition.ts). It is ignored when submits are compared. */
   readonly edition?: number;
   /** Minimum protocol version of a worker that may run its tasks. If absent, any worker may. */
@@ -383,6 +385,7 @@ export type ScheduledSpec = Omit<
   | 'named'
   | 'restored'
   | 'tables'
+  | 'preparedFields'
 >;
 
 /** What a Master has planned at the start of its job. */

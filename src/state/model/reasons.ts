@@ -24,6 +24,8 @@ export const REASONS = {
   stateFull:
     'the replicated state is full, and this job has a large part of it: retry its uncertain points, or cancel other jobs',
   lossyRestore: 'its Master did not get its state back: *',
+  // A runner reports a doubt by failing its task with this text.
+  doubt: 'points that count as done have lost work: *',
   mergeFailed: 'its outputs cannot be merged*',
   master: 'its Master failed: *',
   // A task that fails with this text cancels its job.

@@ -81,6 +81,8 @@ export const REPLAY_RULES = {
 
   /** A schedule of an installed job type gives its jobs an edition, even if it was stored without one. */
   scheduledEditions: 14,
+  /** A doubt about a Client pauses a job that has points to lease. */
+  pausingDoubts: 14,
 } as const;
 
 export type ReplayRule = keyof typeof REPLAY_RULES;

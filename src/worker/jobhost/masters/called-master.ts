@@ -4,8 +4,6 @@
 import type { JsonFields } from '../../../base/types.ts';
 import { type ExportedType, hasPlainMaster, type MasterClass } from '../../../jobtype/exported-type.ts';
 import type { Master } from '../../../jobtype/master.ts';
-import { fieldOfOtherInstance } from '../../../jobtype/master-fields.ts';
-import type { Doubt } from '../../../state/model/doubts.ts';
 import type { OfEdition } from '../../../state/model/edition.ts';
 
 export interface CalledMaster {
@@ -18,18 +16,4 @@ export type MasterExports = Pick<ExportedType, 'declared'> & { readonly master: 
 
 export function newMaster(exported: MasterExports, job: OfEdition): CalledMaster {
   return { master: new exported.master(), isPlain: hasPlainMaster(exported, job) };
-}
-
-/** Returns the doubts that the source of a Master causes for any job. */
-export function doubtsAboutFields({ master }: CalledMaster): Doubt[] {
-  const text = fieldOfOtherInstance(master.constructor);
-  return text === null ? [] : [{ kind: 'field', text }];
-}
-
-/** Returns the doubts about a Master that has called `endJob`. */
-export function doubtsAboutEnd({ master }: CalledMaster): Doubt[] {
-  if (typeof master.finish === 'function' || typeof master.onComplete === 'function') return [];
-  const text =
-    'the Master has ended the job, and has no finish(), so no emitted row is in the result: keep the hits in collect(), and return them from finish()';
-  return [{ kind: 'finish', text }];
 }

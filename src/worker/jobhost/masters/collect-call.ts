@@ -9,6 +9,9 @@ import { refusingArrowMembers, withArrowAdvice } from '../../../jobtype/views/ar
 import { prepareViews } from '../../../jobtype/views/arrow-views.ts';
 import type { CalledMaster } from './called-master.ts';
 
+const NEEDS_FINISH =
+  'the Master has called endJob(), and has no finish(), so its hits would be lost: keep them in collect(), and return them from finish()';
+
 /**
  * Returns true if the Master has called `endJob`.
  * @param endRefusal the error of `endJob`, if this job cannot end early
@@ -34,6 +37,7 @@ export async function collectBatch(
     throw isPlain ? withArrowAdvice(thrown) : thrown;
   }
   isCollecting = false;
+  if (hasEndedJob && master.finish === undefined && master.onComplete === undefined) throw new Error(NEEDS_FINISH);
   return hasEndedJob;
 }
 

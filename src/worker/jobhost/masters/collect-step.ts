@@ -26,9 +26,7 @@ import type {
   RecollectOrder,
   TaskBlobs,
 } from '../../../protocol/interfaces/env.ts';
-import type { Doubt } from '../../../state/model/doubts.ts';
 import type { Output } from '../../../state/model/job-types.ts';
-import { readDoubts } from '../protocol/doubt-reports.ts';
 import type {
   CollectReturn,
   FetchedOutput,
@@ -106,8 +104,6 @@ interface StoredFile {
 
 export class CollectStep {
   readonly #options: CollectStepOptions;
-  /** The doubts about the instance, as of its last answer. */
-  #doubts: readonly Doubt[] = [];
 
   constructor(options: CollectStepOptions) {
     this.#options = options;
@@ -121,12 +117,7 @@ export class CollectStep {
     return this.#create(number);
   }
 
-  async run(instance: MasterInstance): Promise<CollectResult> {
-    const result = await this.#runOrder(instance);
-    return this.#doubts.length === 0 ? result : { ...result, doubts: this.#doubts };
-  }
-
-  async #runOrder({ number: instance }: MasterInstance): Promise<CollectResult> {
+  async run({ number: instance }: MasterInstance): Promise<CollectResult> {
     const { order } = this.#options;
     if (order.outputs === null) {
       const { handle: result, ...stored } = await this.#storeWritten('finish', instance, 'finish()');
@@ -172,17 +163,19 @@ export class CollectStep {
   }
 
   async #create(number: number): Promise<MasterInstance> {
-    const { job, metadata, epoch, state, kept, checksRestore, edition } = this.#options.order;
+    const { job, metadata, epoch, state, kept, checksRestore, edition, preparedFields } = this.#options.order;
     const path = state === null ? null : await this.#download(state);
-    const create = { kind: 'create', instance: number, job, metadata, edition, state: path } as const;
+    const guarded = checksRestore && preparedFields && { preparedFields };
+    const create = { kind: 'create', instance: number, job, metadata, edition, state: path, ...guarded } as const;
     const { value: loss } = await this.#run(create).finally(() => discard(path));
-    if (loss !== null && checksRestore) {
-      throw new CollectError(
-        'restore',
-        `${loss}. Fix the code, or accept the state with \`polaris job resume ${job}\``,
-      );
-    }
+    if (loss !== null && checksRestore) throw this.#loss(String(loss));
     return { number, epoch, state, kept };
+  }
+
+  /** Returns the error of an instance that lacks a value of an earlier one. */
+  #loss(text: string): CollectError {
+    const { job } = this.#options.order;
+    return new CollectError('restore', `${text}. Fix the code, or accept the state with \`polaris job resume ${job}\``);
   }
 
   /** If the Master ends the job now, returns the number of outputs that it got. Otherwise returns null. */
@@ -251,8 +244,8 @@ export class CollectStep {
   async #run(order: MasterOrder): Promise<MasterReturn> {
     if (this.#options.signal.aborted) throw new CollectError('node', 'the order was cancelled');
     const returned = await this.#options.hostReference.run(order, this.#options.signal);
-    this.#doubts = readDoubts(returned.doubts);
     if (returned.error === null) return returned;
+    if (returned.lacksField) throw this.#loss(returned.error);
     // A Master whose database is unavailable or whose disk is full is tried again, like one whose blobs cannot be read.
     const culprit = returned.code === 'SERVICE_UNAVAILABLE' ? 'node' : 'master';
     throw new CollectError(returned.lost ? 'host' : culprit, whereItFailed(order, returned.error, returned.value));

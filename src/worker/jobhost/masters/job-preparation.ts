@@ -3,6 +3,7 @@
  *
  * Invariant: the rows that a Master counted are the rows that its job gets.
  */
+
 import { stat } from 'node:fs/promises';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import { hasCode } from '../../../base/failures/expected-errors.ts';
@@ -13,6 +14,7 @@ import type { StartOrder, StartResult, TaskBlobs } from '../../../protocol/inter
 import { BROADCAST_BYTES_MAX, type StampedTable } from '../../../state/model/broadcast-tables.ts';
 import type { PlacedPause, StartPlan } from '../../../state/model/job-types.ts';
 import { plannedRange } from '../../../state/model/planned-range.ts';
+import { joinPrepared, type Prepared } from '../../../state/model/prepared-fields.ts';
 import { withFields } from '../../../state/model/spec-changes.ts';
 import { DEFAULT_NAMESPACE } from '../../../state/namespaces/namespace.ts';
 import { passingCause } from './master-answers.ts';
@@ -40,20 +42,27 @@ interface JobData {
 }
 
 /** A plan whose input is not stored yet. */
-interface PendingPlan extends Pick<StartPlan, 'metadata'> {
+interface PendingPlan extends Pick<StartPlan, 'metadata'>, Prepared {
   store(): Promise<StartPlan>;
 }
 
 /** Never rejects. The caller removes the planner's files. */
 export async function prepareJob(planner: Planner, data: JobData, order: StartOrder): Promise<StartResult> {
   try {
-    const warnings = order.tables === 'only' ? [] : await planner.preflight(order);
+    const checked = order.tables === 'only' ? null : await planner.preflight(order);
     const pending = order.plans ? await planOf(planner, data, order) : null;
-    const tables = order.tables && (await tablesOf(planner, data, order, pending));
+    const made = order.tables && (await tablesOf(planner, data, order, pending));
     // The tables may take longer than an unreferenced blob is kept, so the rows of the plan are stored after them.
     const plan = pending && (await pending.store());
     const placedPause = await pauseOf(planner, order, plan);
-    return { kind: 'ready', warnings, plan, ...(placedPause && { placedPause }), ...(tables && { tables }) };
+    return {
+      kind: 'ready',
+      warnings: checked?.warnings ?? [],
+      plan,
+      ...(placedPause && { placedPause }),
+      ...(made && { tables: made.tables }),
+      ...joinPrepared(checked?.preparedFields, pending?.preparedFields, made?.preparedFields),
+    };
   } catch (thrown) {
     const reason = passingCause(thrown);
     if (reason !== null) return { kind: 'held', reason };
@@ -70,6 +79,7 @@ async function planOf(planner: Planner, { blobs, findRows }: JobData, order: Sta
   };
   const made = await planner.plan({ ...order, rows: async (name) => (await find(name)).rows });
   const metadata = JSON.stringify(made.metadata ?? {});
+  const known = { metadata, ...joinPrepared(made.preparedFields) };
   const { rowsPath } = made;
   if (rowsPath !== undefined) {
     const store = async (): Promise<StartPlan> => {
@@ -77,12 +87,12 @@ async function planOf(planner: Planner, { blobs, findRows }: JobData, order: Sta
       const range = plannedRange(made, { name: 'inputRows', rows: handle.rows });
       return { ...range, input: handle, inputName: null, stamp, metadata };
     };
-    return { metadata, store };
+    return { ...known, store };
   }
   const name = made.input;
   if (name === null) {
     const plan = { ...plannedRange(made, null), input: null, inputName: null, stamp: null, metadata };
-    return { metadata, store: async () => plan };
+    return { ...known, store: async () => plan };
   }
   const found = await find(name);
   // A job becomes a reader of a stream in the entry that submits it.
@@ -91,7 +101,7 @@ async function planOf(planner: Planner, { blobs, findRows }: JobData, order: Sta
     throw new PolarisError('BAD_PLAN', `the Master planned the stream "${name}", but ${advice}`);
   }
   const plan = { ...plannedRange(made, { name, rows: found.rows }), inputName: name, stamp: null, metadata };
-  return { metadata, store: async () => ({ ...plan, input: await found.store(order.keepsMixedLists === true) }) };
+  return { ...known, store: async () => ({ ...plan, input: await found.store(order.keepsMixedLists === true) }) };
 }
 
 async function pauseOf(planner: Planner, order: StartOrder, plan: StartPlan | null): Promise<PlacedPause | null> {
@@ -106,9 +116,12 @@ function tablesOf(
   data: JobData,
   order: StartOrder,
   plan: PendingPlan | null,
-): Promise<StampedTable[]> {
+): Promise<Prepared & { readonly tables: StampedTable[] }> {
   const { metadata } = withFields({ metadata: order.metadata }, plan?.metadata ?? '{}');
-  return planner.withTables({ ...order, metadata }, (made) => storeTables(data, order, made));
+  return planner.withTables({ ...order, metadata }, async (made, prepared) => ({
+    ...prepared,
+    tables: await storeTables(data, order, made),
+  }));
 }
 
 /** Checks the size of all tables before it stores the first file. */

@@ -1,6 +1,7 @@
 /**
  * Validates what the Master of a job type answers before a job starts. The answers come from job code.
  */
+
 import { ERRORS, type ErrorCode, errorText, PolarisError } from '../../../base/errors.ts';
 import { ERROR_TEXT_MAX, METADATA_BYTES_MAX, WARNINGS_MAX } from '../../../base/limits.ts';
 import { withoutPasswords } from '../../../base/text/passwords.ts';
@@ -11,12 +12,13 @@ import { isDatasetName } from '../../../state/model/dataset-registry.ts';
 import { canonicalJson } from '../../../state/model/job-spec.ts';
 import { traitsOfName } from '../../../state/model/job-traits.ts';
 import type { PlacedPause } from '../../../state/model/job-types.ts';
+import type { Prepared } from '../../../state/model/prepared-fields.ts';
 import type { MetadataFields } from '../../../state/model/spec-changes.ts';
 import { clipText } from '../../../state/model/text.ts';
 import type { MasterReturn, PlanReturn, TableReturn } from '../protocol/host-messages.ts';
 
 /** The plan of the Master; null for what it left out. */
-export interface MadePlan {
+export interface MadePlan extends Prepared {
   readonly input: string | null;
   readonly start: Point | null;
   readonly end: Point | null;

@@ -18,8 +18,8 @@ import { headOf } from '../../../base/text/cut-text.ts';
 import { exportedType } from '../../../jobtype/exported-type.ts';
 import { declaredTimeout, masterTimeoutMs } from '../../../jobtype/master-timeout.ts';
 import type { Inspection, MasterCall, SinkQuestion } from '../../../protocol/interfaces/env.ts';
-import type { Doubt } from '../../../state/model/doubts.ts';
 import { codeHasPlainValues } from '../../../state/model/edition.ts';
+import { joinPrepared } from '../../../state/model/prepared-fields.ts';
 import { runsBundledCode } from '../protocol/code-entries.ts';
 import { onFirstExitHandler } from '../protocol/exit-handlers.ts';
 import type {
@@ -42,16 +42,10 @@ import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
 import { SetUpError } from '../protocol/set-up.ts';
 import { authorsTrace, placeIn } from '../protocol/source-lines.ts';
 import { preload, threadData } from '../protocol/thread-data.ts';
-import {
-  type CalledMaster,
-  doubtsAboutEnd,
-  doubtsAboutFields,
-  type MasterExports,
-  newMaster,
-} from './called-master.ts';
+import { type CalledMaster, type MasterExports, newMaster } from './called-master.ts';
+import { FieldChanges, FieldGuard, LostFieldError } from './field-guard.ts';
 import { checkPlainMetadata } from './plain-metadata.ts';
 import { planWithoutSecrets } from './plan-secrets.ts';
-import type { StateDifference } from './restore-check.ts';
 import { readSinkContents } from './sink-contents.ts';
 
 /** Interval at which progress is reported: much shorter than MASTER_CALL_MS. */
@@ -64,7 +58,7 @@ type Master = CalledMaster['master'];
 
 interface Instance extends CalledMaster {
   readonly order: Order<'create'>;
-  readonly doubts: Doubt[];
+  readonly guard: FieldGuard;
   /** The number of outputs that it has collected of its latest order. */
   count?: number;
   hasEndedJob?: boolean;
@@ -75,6 +69,7 @@ interface Instance extends CalledMaster {
 /** An instance for the calls that get no rows. */
 interface LoadedMaster extends Pick<MasterExports, 'declared'> {
   readonly master: Master;
+  readonly changes: FieldChanges;
 }
 
 const port = must(parentPort, 'this module is the main of a worker thread');
@@ -125,8 +120,11 @@ async function run(order: MasterOrder): Promise<void> {
   try {
     const value = await call(order);
     saveCodeCache();
-    answer({ value: value ?? null, ...('instance' in order && { doubts: collecting?.doubts ?? [] }) });
+    const isPreparing = order.kind === 'preflight' || order.kind === 'plan' || order.kind === 'tables';
+    const changes = isPreparing && !runsBundledCode(setup) ? (await master)?.changes : undefined;
+    answer({ value: value ?? null, ...joinPrepared(changes?.fields) });
   } catch (thrown) {
+    if (thrown instanceof LostFieldError) return answer({ error: thrown.message, lacksField: true });
     if (thrown instanceof Error) log(traceOf(thrown));
     const known = thrown instanceof PolarisError ? thrown.code : null;
     // Forget the failed load, so that the next order retries it.
@@ -157,29 +155,36 @@ function adviceFor(thrown: unknown): string {
 async function call(order: MasterOrder): Promise<unknown> {
   if (order.kind === 'create') return create(order);
   if ('instance' in order) return collect(collecting!, order);
-  master ??= load().then(({ declared, master: type }) => ({ declared, master: new type() }));
-  const { master: called, declared } = await master;
+  master ??= load().then(({ declared, master: type }) => loaded(declared, new type()));
+  const { master: called, declared, changes } = await master;
   switch (order.kind) {
     case 'notify':
       return notify(called, order.call);
     case 'status':
       return status(called);
     case 'preflight':
-      return preflight(called, order);
+      return changes.during('preflight', () => preflight(called, order));
     case 'validate':
       return validate(called, order);
     case 'place-pause':
       return placePause(called, order);
     // The Client reads the plan's rows and the tables, so its values count, even beside a Master of windows.
     case 'plan':
-      return plan(called, order, codeHasPlainValues(declared, order));
-    case 'tables':
-      return tables(called, order, codeHasPlainValues(declared, order));
+      return changes.during('plan', () => plan(called, order, codeHasPlainValues(declared, order)));
+    case 'tables': {
+      const absent = order.preparedFields?.filter((field) => !changes.fields.includes(field));
+      const make = () => tables(called, order, codeHasPlainValues(declared, order));
+      return changes.during('broadcastTables', () => new FieldGuard(called, absent).once('broadcastTables', make));
+    }
     case 'inspect':
       return inspect(called, order.question);
     default:
       return unreachable(order);
   }
+}
+
+function loaded(declared: LoadedMaster['declared'], instance: Master): LoadedMaster {
+  return { declared, master: instance, changes: new FieldChanges(instance) };
 }
 
 /** Returns what all calls of a Master know of their job. */
@@ -260,37 +265,37 @@ function askRows(dataset: string): Promise<number> {
   });
 }
 
-/** Always restores into a new instance, so that no output counts twice. Returns what `restore` has lost, or null. */
+/** Always restores into a new instance, so that no output counts twice. Returns what `restore` has changed, or null. */
 async function create(order: Order<'create'>): Promise<string | null> {
   collecting = null;
   const exported = await load();
   const created = newMaster(exported, order);
-  master = Promise.resolve({ declared: exported.declared, master: created.master });
+  master = Promise.resolve(loaded(exported.declared, created.master));
+  const guard = new FieldGuard(created.master, order.preparedFields);
   const difference = order.state === null ? null : await restore(created, order.state);
-  const text = difference && mask.hide(difference.text);
-  const doubts = runsBundledCode(setup) ? [] : doubtsAboutFields(created);
-  if (text !== null) doubts.push({ kind: 'restore', text });
-  collecting = { order, ...created, doubts };
-  return difference?.isLoss ? text : null;
+  guard.restored();
+  collecting = { order, ...created, guard };
+  return difference && mask.hide(difference);
 }
 
-async function restore(created: CalledMaster, path: string): Promise<StateDifference | null> {
+async function restore(created: CalledMaster, path: string): Promise<string | null> {
   const { readState } = await import('./master-files.ts');
   const { restoreChecked } = await import('./restore-check.ts');
   const difference = await restoreChecked(created, readState(created, path), { progressed, spillPath: `${path}.rows` });
-  if (difference !== null) log(`warning: ${difference.text}`);
+  if (difference !== null) log(difference);
   return difference;
 }
 
 async function collect(instance: Instance, order: InstanceOrder): Promise<unknown> {
-  if (order.kind === 'collect') return collectOutputs(instance, order);
-  const { master, isPlain } = instance;
+  const { master, isPlain, guard } = instance;
+  if (order.kind === 'collect') return guard.during('collect', () => collectOutputs(instance, order));
   // Imported on demand: Masters that do not collect need no Arrow.
   const { callFinish, saveState, writeRows } = await import('./master-files.ts');
-  const hasFile =
-    order.kind === 'save'
-      ? await saveState(instance, order.path, progressed)
-      : await writeRows(order.path, await callFinish(instance, contextOf(instance)), progressed, isPlain);
+  const finish = async () =>
+    writeRows(order.path, await callFinish(instance, contextOf(instance)), progressed, isPlain);
+  const hasFile = await (order.kind === 'save'
+    ? saveState(instance, order.path, progressed)
+    : guard.during('finish', finish));
   return { hasFile, dropped: droppedRowsOf(master) } satisfies WriteReturn;
 }
 
@@ -305,7 +310,6 @@ async function collectOutputs(instance: Instance, { outputs, endRefusal }: Order
     instance.count += 1;
     if (instance.hasEndedJob || performance.now() > until) break;
   }
-  if (instance.hasEndedJob && !instance.lacksRows) instance.doubts.push(...doubtsAboutEnd(instance));
   return collectedBy(instance);
 }
 

@@ -4,12 +4,14 @@
  * An error has no effect on any job; the caller decides what follows. The caller also supplies `rows` and remembers the
  * versions that it answered with, so that the job gets the versions whose rows were counted.
  */
+
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PolarisError } from '../../../base/errors.ts';
 import type { MasterJob, PauseQuestion, PreflightOrder } from '../../../protocol/interfaces/env.ts';
 import { editionOf } from '../../../state/model/edition.ts';
 import type { PlacedPause } from '../../../state/model/job-types.ts';
+import { joinPrepared, type Prepared } from '../../../state/model/prepared-fields.ts';
 import type { MasterOrder, MasterReturn, MetadataChange, PlanReturn } from '../protocol/host-messages.ts';
 import {
   checkedPause,
@@ -45,6 +47,10 @@ export interface MadeTable {
   readonly path: string | null;
 }
 
+export interface PassedPreflight extends Prepared {
+  readonly warnings: readonly string[];
+}
+
 export type Planner = Pick<MasterPlanner, keyof MasterPlanner>;
 
 type RunMaster = (job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']) => Promise<MasterReturn>;
@@ -78,7 +84,11 @@ export class MasterPlanner {
         rows,
       );
       const { plan, hasRows = false } = (returnedValue(name, returned) ?? {}) as Partial<PlanReturn>;
-      return { ...checkedPlan(name, { plan, hasRows }), ...(hasRows ? { rowsPath: path } : {}) };
+      return {
+        ...checkedPlan(name, { plan, hasRows }),
+        ...(hasRows ? { rowsPath: path } : {}),
+        ...joinPrepared(returned.preparedFields),
+      };
     } catch (thrown) {
       await rm(path, { force: true });
       throw thrown;
@@ -91,7 +101,10 @@ export class MasterPlanner {
    * Has the Master make its broadcast tables. Their files exist until `store` has ended.
    * @throws PolarisError BAD_PLAN, and the errors of invalid rows
    */
-  async withTables<T>(request: MasterJob, store: (tables: readonly MadeTable[]) => Promise<T>): Promise<T> {
+  async withTables<T>(
+    request: MasterJob,
+    store: (tables: readonly MadeTable[], prepared: Prepared) => Promise<T>,
+  ): Promise<T> {
     const { job, name: type, metadata } = request;
     const directory = join(this.#spoolDir, `tables-${++this.#files}`);
     await mkdir(directory, { recursive: true, mode: 0o700 });
@@ -102,6 +115,7 @@ export class MasterPlanner {
         metadata,
         directory,
         ...editionOf(request),
+        ...joinPrepared(request.preparedFields),
       });
       const tables = checkedTables(type, returnedValue(type, returned));
       return await store(
@@ -110,6 +124,7 @@ export class MasterPlanner {
           dataset,
           path: hasFile ? join(directory, String(index)) : null,
         })),
+        joinPrepared(returned.preparedFields),
       );
     } finally {
       await rm(directory, { recursive: true, force: true });
@@ -117,18 +132,17 @@ export class MasterPlanner {
   }
 
   /**
-   * Resolves with the warnings.
    * @param signal aborts when the result is no longer wanted. A check that still waits for its turn is dropped.
    * @throws PolarisError BAD_PLAN, OVERLOADED
    */
-  async preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
+  async preflight(order: PreflightOrder, signal?: AbortSignal): Promise<PassedPreflight> {
     const { name, job, metadata, delivery, range, startsLater = false } = order;
     const returned = await this.#check(
       order,
       { kind: 'preflight', job, metadata, delivery, range, startsLater },
       signal,
     );
-    return checkedWarnings(returnedValue(name, returned));
+    return { warnings: checkedWarnings(returnedValue(name, returned)), ...joinPrepared(returned.preparedFields) };
   }
 
   /** @throws PolarisError BAD_METADATA, OVERLOADED, SERVICE_UNAVAILABLE */

@@ -2,18 +2,16 @@
  * Restores a Master, and compares what its `state` returns afterwards with the saved state.
  *
  * A wrong `restore` runs for the first time after a crash, and would silently change the result. But a correctly
- * restored state need not come back equal: it may hold a time, change its order, or merge rows. So each column is
- * compared as a bag of values, and only missing values count as a loss.
+ * restored state need not come back equal: it may hold the time, or change its order. So each column is compared as a
+ * bag of values, and a clock is ignored.
  */
 
 import type { RecordBatch } from 'apache-arrow';
-import { errorText } from '../../../base/errors.ts';
 import { hasCode } from '../../../base/failures/expected-errors.ts';
 import { valuesOf } from '../../../data/arrow/column-values.ts';
 import { hasJsonText, parsedValue } from '../../../data/rows/json-objects.ts';
 import { originalRows, withoutOriginals } from '../../../data/rows/original-rows.ts';
 import { writePieces } from '../../../data/rows/piece-writer.ts';
-import { unsavedField } from '../../../jobtype/master-fields.ts';
 import { refusingArrowMembers, withArrowAdvice } from '../../../jobtype/views/arrow-members.ts';
 import type { CalledMaster } from './called-master.ts';
 import { viewOf } from './collect-call.ts';
@@ -21,8 +19,8 @@ import { type Conversion, eachBatch } from './master-batches.ts';
 import { isValue, readArrowState, readPlainState, type StoredBatches, stateInColumns } from './master-state.ts';
 import { Bag, Column, StateValues, type UnnamedFields } from './state-values.ts';
 
-export interface StateDifference {
-  /** True if saved values are missing or NaN. Any other difference may be intended. */
+interface StateDifference {
+  /** True if saved values are missing or NaN, which is named before any other difference. */
   readonly isLoss: boolean;
   readonly text: string;
 }
@@ -32,6 +30,9 @@ interface Contents {
   readonly values: StateValues;
   readonly classes: readonly string[];
 }
+
+/** A value of the clock is at most this far from the present. `state` may have read it before a long conversion. */
+const CLOCK_MS_MAX = 60_000;
 
 type CheckOptions = Pick<Conversion, 'spillPath' | 'progressed'>;
 
@@ -44,15 +45,11 @@ export async function restoreChecked(
   called: CalledMaster,
   batches: StoredBatches,
   { progressed = () => {}, spillPath }: CheckOptions = {},
-): Promise<StateDifference | null> {
-  const { master, isPlain } = called;
+): Promise<string | null> {
   const saved = await restore(called, batches, progressed);
   progressed();
   const difference = await differenceFrom(saved, called, progressed, spillPath);
-  if (difference !== null)
-    return { ...difference, text: `${difference.text}. ${isPlain ? PLAIN_ADVICE : ARROW_ADVICE}` };
-  const text = unsavedField(master.constructor);
-  return text === null ? null : { isLoss: false, text };
+  return difference && `${difference.text}. ${called.isPlain ? PLAIN_ADVICE : ARROW_ADVICE}`;
 }
 
 /** Returns the saved values. They are read first, because `restore` may modify its argument. */
@@ -103,8 +100,7 @@ async function differenceFrom(
   } catch (thrown) {
     if (hasCode(thrown, 'BLOB_STORE_FULL')) throw thrown;
     // A correct `state` may throw here, if it needs a field that only `collect` sets.
-    const loss = hasCode(thrown, 'BAD_SCHEMA', 'BAD_DATA') ? compare(saved.values.root, new Column()) : null;
-    return loss ?? { isLoss: false, text: `after restore(), state() throws: ${errorText(thrown)}` };
+    return hasCode(thrown, 'BAD_SCHEMA', 'BAD_DATA') ? compare(saved.values.root, new Column()) : null;
   }
   return compare(saved.values.root, values.root) ?? compareClasses(saved.classes, classes);
 }
@@ -139,7 +135,7 @@ function* differencesOf(
   if (hasLost(before, after, newGaps)) {
     const missing = before.count - after.count;
     yield lossOf(before.count === 1 ? `${name} is` : `${missing} of the ${before.count} values of ${name} are`);
-  } else if (before.count + before.blanks > 0 && !before.equals(after)) yield changeOf(name);
+  } else if (before.count + before.blanks > 0 && !before.equals(after) && !isClock(restored)) yield changeOf(name);
   for (const [key, field] of saved.fields) {
     const other = restored.fields.get(key) ?? new Column();
     const gaps = restored.objectCount - other.fieldCount - (saved.objectCount - field.fieldCount);
@@ -147,6 +143,13 @@ function* differencesOf(
   }
   if (saved.unnamed !== null)
     yield* differencesOfUnnamed(saved.unnamed, restored.unnamed ?? { paths: new Bag(), values: new Bag() }, name);
+}
+
+/** Returns true if a column holds the present time and nothing else, as a date, a text, seconds or milliseconds. */
+function isClock({ values, lastValue }: Column): boolean {
+  if (values.count !== 1) return false;
+  const time = typeof lastValue === 'string' ? Date.parse(lastValue) : Number(lastValue);
+  return [time, 1_000 * time].some((ms) => Math.abs(ms - Date.now()) <= CLOCK_MS_MAX);
 }
 
 /** Further keys are no difference, like further columns. */
@@ -174,7 +177,7 @@ function changeOf(name: string): StateDifference {
   return { isLoss: false, text: `after restore(), state() has other values of ${name} than were saved` };
 }
 
-/** The code may need no method of the class after a restore, so this is no loss. */
+/** A getter that is lost reads as undefined, without an error. */
 function compareClasses(saved: readonly string[], restored: readonly string[]): StateDifference | null {
   const name = saved.find((one) => !restored.includes(one));
   if (name === undefined) return null;

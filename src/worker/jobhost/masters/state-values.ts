@@ -72,6 +72,8 @@ export interface UnnamedFields {
 export class Column {
   readonly values = new Bag();
   readonly fields = new Map<string, Column>();
+  /** The last value of `values`. */
+  lastValue: unknown;
   unnamed: UnnamedFields | null = null;
   /** The number of objects in this column. */
   objectCount = 0;
@@ -151,7 +153,8 @@ export class StateValues {
     }
     // A number is hashed as text, since it may come back as a bigint.
     bag.add(hashOf(typeof value === 'object' ? (value as Uint8Array) : String(value), path ?? undefined));
-    if (path !== null) column.unnamed!.paths.add(path);
+    if (path === null) column.lastValue = value;
+    else column.unnamed!.paths.add(path);
   }
 }
 

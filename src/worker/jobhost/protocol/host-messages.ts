@@ -23,6 +23,7 @@ import type {
 } from '../../../protocol/interfaces/env.ts';
 import type { Admission, Demand, TaskOrder, WaitSample } from '../../../protocol/wire/messages.ts';
 import type { Doubt } from '../../../state/model/doubts.ts';
+import type { Prepared } from '../../../state/model/prepared-fields.ts';
 import type { InstalledFile } from '../loader/installed-files.ts';
 import type { CodeSetup } from './code-folder.ts';
 import type { DataAnswer, DataRequest } from './data-messages.ts';
@@ -339,7 +340,7 @@ export type MasterOrder =
   /** `path` is the Arrow file to write if the plan has rows. */
   | ({ readonly kind: 'plan'; readonly path: string } & PreparingOrder)
   /** Each table that is given as rows is written to the file in `directory` that is named after its index. */
-  | ({ readonly kind: 'tables'; readonly directory: string } & PreparingOrder)
+  | ({ readonly kind: 'tables'; readonly directory: string } & PreparingOrder & Prepared)
   | {
       readonly kind: 'create';
       /** Number of the new instance, for later orders. */
@@ -347,6 +348,8 @@ export type MasterOrder =
       readonly job: JobId;
       readonly metadata: string;
       readonly edition?: number | undefined;
+      /** The fields to guard. */
+      readonly preparedFields?: readonly string[];
       /** Path of an Arrow file to restore; null when nothing has been collected yet. */
       readonly state: string | null;
     }
@@ -393,7 +396,7 @@ export interface WriteReturn {
 }
 
 /** The outcome of an order. `value` comes from job code and is validated by its reader. */
-export interface MasterReturn {
+export interface MasterReturn extends Prepared {
   readonly error: string | null;
   /** Code of a PolarisError; null for any other error. */
   readonly code: string | null;
@@ -403,8 +406,8 @@ export interface MasterReturn {
    * A `PlanReturn`, `WriteReturn` or `MasterStatus`, the warnings of a preflight, or the text of what `restore` lost.
    */
   readonly value: unknown;
-  /** The doubts about the instance that collects, if the order was for it. */
-  readonly doubts?: readonly Doubt[];
+  /** The error is that the call has read a prepared field of another instance. */
+  readonly lacksField?: true;
 }
 
 /** The answer to `tables` has one of these for each table. */

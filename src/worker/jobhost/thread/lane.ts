@@ -22,8 +22,7 @@ import { TaskServices } from '../../../base/services/services.ts';
 import { saveCodeCache } from '../../../base/system/compiled-code.ts';
 import type { JobId } from '../../../base/types.ts';
 import type { FunctionCallee, FunctionMetadata } from '../../../jobtype/calls/function-callee.ts';
-import { type ClientClass, exportedType, type MasterClass } from '../../../jobtype/exported-type.ts';
-import { fieldOfOtherInstance } from '../../../jobtype/master-fields.ts';
+import { type ClientClass, exportedType } from '../../../jobtype/exported-type.ts';
 import { type PartitionType, requirePartitions, routingOf } from '../../../jobtype/partition-type.ts';
 import type { Doubt } from '../../../state/model/doubts.ts';
 import { codeHasPlainValues } from '../../../state/model/edition.ts';
@@ -66,7 +65,6 @@ type Ended = Extract<ThreadReport, { type: 'ended' }>;
 interface Loaded {
   readonly type: ClientClass;
   readonly partition: PartitionType | null;
-  readonly master: MasterClass | null;
 }
 
 type KeptPython = Parameters<Surroundings['keep']>[0];
@@ -95,7 +93,7 @@ export class Lane {
   /** The meter of the running lease is created when job code first calls `take`. */
   #meter: SendingMeter | null = null;
   #loaded: Loaded | null = null;
-  /** The last job whose code was checked for mistakes. */
+  /** The last job whose first task has begun. */
   #checkedJob: JobId | null = null;
   /** The last job with a finished task that has acknowledged the points of a loop. */
   #loopedJob: JobId | null = null;
@@ -182,7 +180,7 @@ export class Lane {
     if (this.#loaded !== null) return this.#loaded;
     const exported = exportedType(await importModule(this.#setup));
     assert(exported.kind !== 'program', 'programs do not run in a thread');
-    this.#loaded = { type: exported.type, partition: exported.partition, master: exported.master };
+    this.#loaded = { type: exported.type, partition: exported.partition };
     return this.#loaded;
   }
 
@@ -195,7 +193,7 @@ export class Lane {
         // Enable source maps only after the imports above, whose time they would double.
         if (code.manifest.kind !== 'python') process.setSourceMapsEnabled(true);
         const type = await functionType(code, JSON.parse(metadata), job, this.#surroundings);
-        this.#loaded = { type, partition: null, master: null };
+        this.#loaded = { type, partition: null };
       } else await this.#load();
       this.#report({ type: 'set-up', failed: null });
     } catch (thrown) {
@@ -282,9 +280,8 @@ export class Lane {
   async #work(task: RunningTask, { order }: RunOrder, { services }: RunningTaskOptions): Promise<AttemptOutcome> {
     try {
       const since = performance.now();
-      const loaded = await this.#load();
-      const { type, partition } = loaded;
-      const lateEmits = this.#checkFirstTask(loaded, order);
+      const { type, partition } = await this.#load();
+      const lateEmits = this.#watchFirstTask(order);
       this.#loadMs += performance.now() - since;
       if (!order.options.dryRun) requirePartitions(partition, order);
       const work = (call: WorkCall): unknown => new type().work(call);
@@ -339,14 +336,12 @@ export class Lane {
     return this.#health.survives({ isDeliberate, isSettled, hasProgress: task.hasProgress });
   }
 
-  /** Looks for mistakes in a user's job type, once per job. Returns a watch if this task should have one. */
-  #checkFirstTask({ type, master }: Loaded, order: RunOrder['order']): LateEmitWatch | undefined {
+  /** Returns a watch for this thread's first task of a user's job type. */
+  #watchFirstTask(order: RunOrder['order']): LateEmitWatch | undefined {
     if (this.#checkedJob === order.job || runsBundledCode(this.#setup) || isFunction(order.code)) return undefined;
     this.#checkedJob = order.job;
-    const field = master && fieldOfOtherInstance(master);
-    if (field !== null) this.#doubt(order.job, { kind: 'field', text: field });
     // The wait would count towards a time limit.
-    return order.options.taskTimeoutMs === null ? new LateEmitWatch(type) : undefined;
+    return order.options.taskTimeoutMs === null ? new LateEmitWatch() : undefined;
   }
 
   /** Checks after the first task, since code may load its configuration lazily. */
@@ -372,9 +367,10 @@ export class Lane {
     const task = this.#running;
     const job = task?.mayHaveStrayWork === true ? task.job : this.#loopedJob;
     if (job === null || (task !== null && (task.job !== job || task.stopped)) || runsBundledCode(this.#setup)) return;
-    const stray = strayError(thrown);
-    if (stray?.isDoubt === true) this.#doubt(job, { kind: 'error', text: stray.text });
-    if (stray !== null) this.#output.log(`warning: ${stray.text}`);
+    const text = strayError(thrown, null);
+    if (text === null) return;
+    this.#doubt(job, { kind: 'error', text });
+    this.#output.log(`warning: ${text}`);
   }
 
   /** A bundled job type puts what matters of a cause into its message. */

@@ -18,6 +18,8 @@ const STATISTICS_PATH = '/proc/thread-self/schedstat';
 const NANOSECONDS_PER_MS = 1_000_000;
 
 export interface Stopwatch extends OpenCall {
+  /** Whether the code has waited after its loop. */
+  readonly tailWaits: boolean;
   /** Updates the times. The first reading ends the set-up. */
   read(): void;
   /** Starts the time of the loop from zero, since its points so far are acknowledged. */
@@ -33,6 +35,7 @@ export const STOPPED_WATCH: Stopwatch = {
   setUpMs: 0,
   loopMs: 0,
   waits: false,
+  tailWaits: false,
   read() {},
   lap() {},
   loopEnded() {},
@@ -44,11 +47,11 @@ export class CallStopwatch implements Stopwatch {
   setUpMs = 0;
   loopMs = 0;
   waits = false;
+  tailWaits = false;
   #phase: 'set-up' | 'loop' | 'tail' | 'stopped' = 'set-up';
   /** When the phase or the lap began. An excluded wait moves it forward. */
   #since = performance.now();
   #earlierLapsMs = 0;
-  #tailWaits = false;
   #excludedCount = 0;
   #excludedSince = 0;
   #immediate: NodeJS.Immediate | null = null;
@@ -96,7 +99,7 @@ export class CallStopwatch implements Stopwatch {
     this.#phase = 'stopped';
     if (this.#immediate !== null) clearImmediate(this.#immediate);
     const { setUpMs, waits } = this;
-    return { setUpMs, loopMs: this.#earlierLapsMs, waits, tailMs: this.#elapsedMs(), tailWaits: this.#tailWaits };
+    return { setUpMs, loopMs: this.#earlierLapsMs, waits, tailMs: this.#elapsedMs(), tailWaits: this.tailWaits };
   }
 
   #beginLoop(): void {
@@ -121,7 +124,7 @@ export class CallStopwatch implements Stopwatch {
       this.#immediate = null;
       if (this.#excludedCount > 0) return;
       if (this.#phase === 'loop') this.waits = true;
-      else this.#tailWaits = true;
+      else this.tailWaits = true;
     });
   }
 }

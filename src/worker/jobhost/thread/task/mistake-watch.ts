@@ -17,16 +17,17 @@ import {
   WORK_WARNINGS,
 } from '../../../../jobtype/work-mistakes.ts';
 import type { Doubt, DoubtKind } from '../../../../state/model/doubts.ts';
+import type { Delivery } from '../../../../state/model/job-types.ts';
 import { RefusalWatch, RefusedRowsError, refusalIn } from '../../protocol/refused-rows.ts';
 import type { LateEmitWatch } from './late-emits.ts';
 import type { TaskCursor } from './task-cursor.ts';
 
 export interface MistakeWatchOptions {
-  readonly order: { readonly job: JobId };
+  readonly order: { readonly job: JobId; readonly options: { readonly delivery: Delivery } };
   readonly log: (line: string) => void;
   /** Receives warnings. By default they are logged. */
   readonly warn?: ((text: string) => void) | undefined;
-  /** Receives the warnings that concern the job's result, in addition to `warn`. */
+  /** Receives each loss, in addition to `warn`. The job then does not succeed. */
   readonly doubt?: ((doubt: Doubt) => void) | undefined;
   /** True for the code of Polaris, which finishes each point before it takes the next. Defaults to false. */
   readonly isBundled?: boolean | undefined;
@@ -93,17 +94,17 @@ export class MistakeWatch {
     // A single object may be a status, and code that emits knows how to make a result.
     const isResult = !this.#hasEmitted && (Array.isArray(returned) || !isPlainRows(returned));
     if (isResult) this.#doubt('emit', WORK_WARNINGS.returned);
-    else this.warn(WORK_WARNINGS.returned);
   }
 
   /** @param followsDonePoints whether the error came after the loop of a call that has acknowledged points */
   workThrew(thrown: unknown, isStopped: boolean, followsDonePoints: boolean): void {
     this.#unhandledRefusal = this.#refusalBehind(thrown, isStopped);
-    const mayStray = followsDonePoints && !isStopped && this.#options.isBundled !== true;
-    const stray = mayStray && this.#unhandledRefusal === null ? strayError(thrown) : null;
-    if (stray === null) return;
-    this.warn(stray.text, 'stray');
-    if (stray.isDoubt) this.#options.doubt?.({ kind: 'error', text: stray.text });
+    const { isBundled = false, order } = this.#options;
+    if (!followsDonePoints || isStopped || isBundled || this.#unhandledRefusal !== null) return;
+    // A fenced sink may be unavailable after its last point. The check of the sink finds what it has not stored.
+    if (order.options.delivery === 'exactly-once' && waitReason(thrown) !== null) return;
+    const text = strayError(thrown, this.loop);
+    if (text !== null) this.#doubt('error', text);
   }
 
   /** Resolves with a refusal of rows that the code has not handled, or with null. */
@@ -115,9 +116,10 @@ export class MistakeWatch {
     return this.#unhandledRefusal;
   }
 
-  async awaitLateEmits(watch: LateEmitWatch, mustStop: () => boolean): Promise<void> {
+  /** @param hasWaited whether the last call has let the event loop run */
+  async awaitLateEmits(watch: LateEmitWatch, hasWaited: boolean, mustStop: () => boolean): Promise<void> {
     this.#refusals = new RefusalWatch();
-    await watch.wait(this.#hasEmitted, () => this.#hasLostRows || mustStop());
+    await watch.wait({ hasEmitted: this.#hasEmitted, hasWaited }, () => this.#hasLostRows || mustStop());
     await this.#refusals.close();
     this.#refusals = null;
   }
@@ -136,7 +138,7 @@ export class MistakeWatch {
   }
 
   #doubt(kind: DoubtKind, text: string): void {
-    this.warn(text);
+    this.warn(text, kind === 'error' ? kind : text);
     this.#options.doubt?.({ kind, text });
   }
 
@@ -157,11 +159,7 @@ export class MistakeWatch {
   }
 }
 
-/**
- * Describes an error that may belong to an acknowledged point. A request to wait or to pause fails no task, and is only
- * a warning. Returns null for a refusal of rows, which cancels the job.
- */
-export function strayError(thrown: unknown): { readonly text: string; readonly isDoubt: boolean } | null {
-  if (refusalIn(thrown) !== null) return null;
-  return { text: strayErrorText(textWithCauses(thrown)), isDoubt: waitReason(thrown) === null };
+/** Describes an error of acknowledged points. Returns null for a refusal of rows, which cancels the job. */
+export function strayError(thrown: unknown, loop: Loop | null): string | null {
+  return refusalIn(thrown) === null ? strayErrorText(textWithCauses(thrown), loop) : null;
 }

@@ -36,6 +36,8 @@ export class ReportTimer {
       this.#timer = null;
       if (this.#report !== null) this.progressed(this.#report, gapMsMin);
     }, Math.ceil(leftMs));
+    // The timer must not count as work that the code has left behind.
+    this.#timer.unref();
   }
 
   reported(): void {

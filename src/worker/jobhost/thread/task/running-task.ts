@@ -51,6 +51,8 @@ export class RunningTask {
   readonly #task: TaskState;
   /** The last call of `work`; null before the first. */
   #call: CallState | null = null;
+  /** Whether the code has waited for anything but Polaris in its last call. Without a stopwatch, that is assumed. */
+  #hasWaited = true;
 
   constructor(options: RunningTaskOptions) {
     const { order } = options;
@@ -94,7 +96,7 @@ export class RunningTask {
       await task.closeInput();
     }
     if (lateEmits !== undefined && this.#call?.loop.state === 'exhausted')
-      await task.mistakes.awaitLateEmits(lateEmits, () => task.mustStop());
+      await task.mistakes.awaitLateEmits(lateEmits, this.#hasWaited, () => task.mustStop());
   }
 
   protected createContext(call: CallState): WorkCall {
@@ -217,6 +219,7 @@ export class RunningTask {
       throw thrown;
     }
     call.bounds?.returned(call.each !== null);
+    this.#hasWaited = call.bounds === null || call.stopwatch.waits || call.stopwatch.tailWaits;
     // The points of an interrupted call run again, so its late emits lose nothing.
     if (!this.#isInterrupted) call.end();
     const refusal = await mistakes.workEnded();
