@@ -234,13 +234,20 @@ describe('an error that does not leave a loop', () => {
 
   test.each([
     ['code after each', eachClient('() => {}', { after: 'await send(task, 37);' })],
+    ['a wait after each', eachClient('() => {}', { after: "throw task.retryAfter(0, '550 no such user');" })],
     [
       'a call that nothing awaits',
       client('for await (const point of task.points()) { send(task, point); await nextTurn(); await nextTurn(); }'),
     ],
   ])('gives a doubt with %s', async (_what, source) => {
     const { job } = await run(source);
-    expect(job.doubts).toEqual([{ kind: 'error', text: expect.stringMatching(/task\.each\(\).*550 no such user/) }]);
+    expect(job.doubts).toEqual([{ kind: 'error', text: expect.stringMatching(/not run again.*550 no such user/) }]);
+  });
+
+  test('after each pauses the job before its further tasks', async () => {
+    const source = eachClient('() => {}', { after: 'await send(task, 37);' });
+    const { job } = await run(source, { options: { taskSize: 1, parallel: 1 } });
+    expect([job.state, job.reason]).toEqual(['paused', expect.stringMatching(/have lost work.*550 no such user/)]);
   });
 
   test.each([

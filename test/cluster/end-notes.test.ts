@@ -125,3 +125,25 @@ test('the failure of a runner has its cause', async () => {
   await client.wait(id);
   expect((await client.failures(id)).failed).toMatchObject([{ error: 'fetch failed | caused by: other side closed' }]);
 });
+
+test.each([
+  [
+    'an error after each',
+    'deadlock',
+    (task: TaskContext) => task.each(() => {}).then(() => Promise.reject(new Error('deadlock'))),
+  ],
+  [
+    'returned rows',
+    'returned rows',
+    async (task: TaskContext) => {
+      for await (const _ of task.points());
+      return [{ n: 1 }] as never;
+    },
+  ],
+])('a runner gives its job a doubt for %s', async (_what, text, lossy) => {
+  const { url, client } = await nodeWith('lossy', LOSSY, 0);
+  startRunner(url, { lossy });
+  const { id } = await client.submit({ name: 'lossy', start: 0, end: 1 });
+  await expect.poll(async () => (await client.show(id)).state, { timeout: 30_000 }).toBe('done');
+  expect((await client.show(id)).doubts).toEqual([{ kind: 'error', text: expect.stringContaining(text) }]);
+});

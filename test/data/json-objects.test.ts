@@ -46,9 +46,7 @@ test('a dictionary in a state is restored, and its loss is noticed', async () =>
   const saved = await arrayOf(eachBatch({ counts: COUNTS }, { use: 'state' }));
   let counts = {};
   const state = () => [{ counts }];
-  expect(await restoreChecked({ master: { state, restore() {} }, isPlain: false }, saved)).toMatchObject({
-    isLoss: true,
-  });
+  expect(await restoreChecked({ master: { state, restore() {} }, isPlain: false }, saved)).toContain('missing or NaN');
   const restore = ([batch]: readonly RecordBatch[]): void => {
     counts = batch?.get(0)?.['counts'];
   };

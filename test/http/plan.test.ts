@@ -20,7 +20,7 @@ class PlanningNode extends FakeNode implements Planner {
   readonly requests: PlanRequest[] = [];
   make: (request: PlanRequest) => Promise<MadePlan> | MadePlan = () => ({ input: 'books', start: null, end: null });
   url = '';
-  readonly withTables: Planner['withTables'] = (_job, use) => use([]);
+  readonly withTables: Planner['withTables'] = (_job, use) => use([], {});
 
   constructor(id: string, pen: Pen, plans = true) {
     super(id, pen);
@@ -32,8 +32,8 @@ class PlanningNode extends FakeNode implements Planner {
     return this.make(request);
   }
 
-  async preflight(): Promise<readonly string[]> {
-    return [];
+  async preflight(): Promise<{ warnings: string[] }> {
+    return { warnings: [] };
   }
 
   async validate(): Promise<void> {}

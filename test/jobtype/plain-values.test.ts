@@ -231,7 +231,7 @@ test.each([
     false,
   ],
   ['a class without methods', Data, (saved: Loose) => saved, false],
-])('a state with instances of %s gets a doubt only if they lose something', async (_, type, read, isNamed) => {
+])('a state with instances of %s gets a warning only if they lose something', async (_, type, read, isNamed) => {
   class Master {
     means = [new type()];
     collect() {}

@@ -7,13 +7,13 @@ import { testDirectory } from '../support/test-directory.ts';
 import { nightly } from '../support/tiers.ts';
 import { polarisIn } from './in-process.ts';
 
-async function run(code: string, cwd = testDirectory()) {
+async function run(code: string, cwd = testDirectory(), succeeds = true) {
   mkdirSync(join(cwd, 'type'), { recursive: true });
   writeFileSync(join(cwd, 'type/index.js'), code);
   writeFileSync(join(cwd, 'rows.csv'), 'id,price\n1,9.50\n2,1.00\n');
   const words = ['run', './type', '--input', 'rows.csv', '--slots', '1', '--option', 'taskSize=2'];
   const { exit, stdout, stderr } = await polarisIn(cwd, words);
-  expect(exit, stderr).toBe(0);
+  expect(exit === 0, stderr).toBe(succeeds);
   return { stdout, stderr, lastLine: stderr.trim().split('\n').at(-1)! };
 }
 
@@ -26,22 +26,14 @@ export class Client {
   }
 }`;
 
-test('the doubts of tasks and of a Master stay with the job', async () => {
-  const cwd = testDirectory();
-  const code = `${lookUp('')}
-    export class Master {
-      broadcastTables() { this.names = [{ id: 1, name: 'Ada' }]; return { names: this.names }; }
-      collect(batch, task) { if (this.names?.length !== 5) task.endJob(); }
-    }`;
-  const { lastLine } = await run(code, cwd);
-  const id = /\(job (\S+)\)$/.exec(lastLine)![1]!;
-  const texts = [lastLine, (await run(code, cwd)).lastLine];
-  for (const verb of ['show', 'verify']) texts.push((await polarisIn(cwd, ['job', verb, id])).stdout);
-  for (const text of texts) {
-    expect(text).not.toMatch(/(; but|^doubt +) "id"/m);
-    expect(text).toContain('sets this.names in broadcastTables(), and collect() reads it on another instance');
-    expect(text).toContain('has no finish()');
-  }
+test('a search without finish pauses its job', async () => {
+  const { lastLine } = await run(
+    `${lookUp('')}
+    export class Master { broadcastTables() { return { names: [] }; } collect(_, task) { task.endJob(); } }`,
+    testDirectory(),
+    false,
+  );
+  expect(lastLine).toMatch(/^Not verified: .*has no finish\(\)/);
 });
 
 test('a join of different integer types gets one warning in each command, and no doubt', async () => {

@@ -59,7 +59,8 @@ export class SimStarts {
     const metadata = `{"plan":${++this.#count}}`;
     const plan = plans ? { start, end, input: null, inputName: null, stamp: null, metadata } : null;
     if (this.#table.job(job)?.waitsFor === null) this.#jobs.get(job)?.plans.add(JSON.stringify(plan));
-    return { ms, result: { kind: 'ready', plan, warnings: [] } };
+    const prepared = this.#count % 2 === 0 && { preparedFields: ['plan.size'] };
+    return { ms, result: { kind: 'ready', plan, warnings: [], ...prepared } };
   }
 
   /** Adds a table to the result of a job that needs one. Each attempt makes other rows. */
@@ -89,6 +90,11 @@ export class SimStarts {
   }
 
   #applied({ command, outcome, events }: AppliedCommand): void {
+    if (command?.kind === 'start-job' && command.preparedFields !== undefined && outcome.kind !== 'refused') {
+      // A job without points may be evicted by the entry that starts it.
+      const spec = this.#table.job(command.id)?.spec ?? command;
+      expectThat(spec.preparedFields?.[0] === 'plan.size', () => `job ${command.id} lacks the fields of its start`);
+    }
     if (command?.kind === 'submit-job' && outcome.kind === 'created' && command.spec.awaits !== undefined) {
       this.#jobs.set(command.spec.id, {
         isStarted: false,

@@ -32,6 +32,7 @@ const TEXTS: readonly (readonly [cause: Cause, parts: readonly string[], text: s
     'the replicated state is full, and this job has a large part of it: retry its uncertain points, or cancel other jobs',
   ],
   ['lossyRestore', ['no sum'], 'its Master did not get its state back: no sum'],
+  ['doubt', ['a deadlock'], 'points that count as done have lost work: a deadlock'],
   ['mergeFailed', [': no space'], 'its outputs cannot be merged: no space'],
   ['master', ['finish: a typo'], 'its Master failed: finish: a typo'],
   ['refusedRows', ['too late'], 'rows of acknowledged points were refused: too late'],

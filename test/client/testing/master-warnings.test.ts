@@ -26,7 +26,7 @@ test.each<[Partial<WindowsSpec>, string | null]>([
   expect(warnings).toEqual(text === null ? [] : [`the windows dropped ${text}`]);
 });
 
-test('a restore that takes its argument for the saved object gets a warning', async () => {
+test('a restore that takes its argument for the saved object fails if the result changes, and otherwise gets a warning', async () => {
   class Master {
     rows = 0;
     collect(batch: RecordBatch) {
@@ -39,6 +39,14 @@ test('a restore that takes its argument for the saved object gets a warning', as
       this.rows = state.rows;
     }
   }
+  class Finishing extends Master {
+    finish() {
+      return { rows: this.rows ?? -1 };
+    }
+  }
+  await expect(runJobType({ Client, Finishing }, { input })).rejects.toThrow(
+    'a crash changes the result: after restore()',
+  );
   const { warnings } = await runJobType({ Client, Master }, { input });
   expect(warnings).toEqual([expect.stringContaining('after restore(), "rows" is missing or NaN')]);
 });

@@ -22,21 +22,6 @@ test.each<[string, object, RegExp]>([
     /has collect as a static member or a field/,
   ],
   [
-    'a field that only plan sets',
-    class {
-      declare total: number;
-      plan() {
-        this.total = 2;
-        return { start: 0, end: 2 };
-      }
-      collect(): void {}
-      finish() {
-        return { mean: 1 / this.total };
-      }
-    },
-    /sets this.total in plan\(\)/,
-  ],
-  [
     'a field collect beside a method',
     class {
       collect = (): void => {};
@@ -66,14 +51,14 @@ test.each<[string, object, RegExp]>([
   expect(warnings.join()).toMatch(expected);
 });
 
-test('returned rows get a warning', async () => {
+test('returned rows fail the test', async () => {
   class Returning {
     async work(task: TaskContext): Promise<object> {
       for await (const _ of task.points());
       return [{ n: 1 }];
     }
   }
-  expect((await runJobType(Returning, { end: 2 })).warnings).toEqual([expect.stringContaining('returned rows')]);
+  await expect(runJobType(Returning, { end: 2 })).rejects.toThrow('returned rows');
 });
 
 test('code that takes no point is shown task.points()', async () => {

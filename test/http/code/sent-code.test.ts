@@ -32,10 +32,10 @@ function plannerOf(node: string): Planner {
     },
     async preflight(job) {
       called('preflight', job);
-      return ['the photos are large'];
+      return { warnings: ['the photos are large'] };
     },
     placePause: async () => null,
-    withTables: (_job, use) => use([]),
+    withTables: (_job, use) => use([], {}),
     validate: async (job) => called('validate', job),
   };
 }

@@ -53,7 +53,9 @@ test.each<[string, Work, readonly string[]]>([
     (task) => task.emit([]),
     ['fail', expect.stringContaining('an error came after its points were acknowledged')],
   ],
-  ['returned rows get a warning', async () => [ROW], ['complete', WORK_WARNINGS.returned]],
+  ['returned rows are a doubt', async () => [ROW], ['complete', WORK_WARNINGS.returned]],
+  ['a returned status is no doubt', async () => ROW, ['complete']],
+  ['an unavailable sink is no doubt', (task) => Promise.reject(task.retryAfter(1)), ['fail']],
   ['the list of a Promise.all gets no warning', async () => [undefined], ['complete']],
 ])('after the loop, %s', async (_name, after, expected) => {
   const work: Work = async (task, progress) => {

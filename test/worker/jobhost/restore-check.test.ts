@@ -28,7 +28,7 @@ test.each([
   ['NaN in an object', { best: { x: 1, y: 2 } }, { best: { x: 1, y: Number.NaN } }, '"best.y" is'],
 ])('a state that comes back as %s is a loss', async (_, saved, restored, what) => {
   const text = expect.stringContaining(`after restore(), ${what} missing or NaN`);
-  expect(await differenceOf(saved, () => restored)).toEqual({ isLoss: true, text });
+  expect(await differenceOf(saved, () => restored)).toEqual(text);
 });
 
 test('a full disk fails the check, and is no difference', async () => {
@@ -47,12 +47,21 @@ test.each([
 });
 
 test.each([
-  ['has another time', { n: 5, at: 1 }, () => ({ n: 5, at: 2 })],
-  ['has merged its rows', [A, A, B], () => [{ word: 'a', count: 2 }, B]],
-  ['has removed duplicates', [A, A, B], () => [A, B]],
-  ['cannot be read before the next batch', [A], () => JSON.parse('')],
-])('a state that %s gets only a warning', async (_, saved, state) => {
-  expect(await differenceOf(saved, state)).toEqual({ isLoss: false, text: expect.stringContaining('restore()') });
+  ['holds the time in milliseconds', () => ({ n: 5, at: Date.now() })],
+  ['holds the time in seconds', () => ({ n: 5, at: Math.floor(Date.now() / 1_000) })],
+  ['holds the time as a date', () => ({ n: 5, at: new Date() })],
+  ['holds the time as text', () => ({ n: 5, at: new Date().toISOString() })],
+  ['cannot be read before the next batch', () => JSON.parse('')],
+])('a state that %s has no difference', async (_, state) => {
+  expect(await differenceOf({ n: 5, at: 1 }, state)).toBeNull();
+});
+
+test.each([
+  ['has reset its sum beside the time', { n: 5, at: 1 }, () => ({ n: 0, at: Date.now() }), 'n'],
+  ['has merged its rows', [A, A, B], () => [{ word: 'a', count: 2 }, B], 'word'],
+  ['has removed duplicates', [A, A, B], () => [A, B], 'word'],
+])('a state that %s has other values', async (_, saved, state, column) => {
+  expect(await differenceOf(saved, state)).toContain(`other values of "${column}"`);
 });
 
 type Counts = Record<string, unknown>;
@@ -82,7 +91,7 @@ test.each<[string, unknown, unknown, string | null]>([
   ['a function', { sum: 5 }, { sum() {} }, '"sum" is missing'],
   ['other values with the same sum', groupsOf(1, 4), groupsOf(2, 3), 'other values of "groups.sum"'],
 ])('a plain state that comes back with %s is judged by its values', async (_, saved, restored, text) => {
-  const expected = text && { isLoss: text.includes('missing'), text: expect.stringContaining(text) };
+  const expected = text && expect.stringContaining(text);
   expect(await plainDifferenceOf(saved, () => restored)).toEqual(expected);
 });
 
@@ -99,7 +108,7 @@ test.each<[string, (counts: Counts) => unknown, string | null]>([
   ],
 ])('a restore that %s of a large dictionary is judged like one of a small object', async (_, change, text) => {
   const counts = Object.fromEntries(Array.from({ length: 1_000 }, (_, n) => [`k${n}`, { n }]));
-  const expected = text && { isLoss: text.includes('missing'), text: expect.stringContaining(text) };
+  const expected = text && expect.stringContaining(text);
   expect(await plainDifferenceOf({ counts }, (saved) => ({ counts: change(saved.counts) }))).toEqual(expected);
 });
 

@@ -22,7 +22,7 @@ test.each(readdirSync(FOLDER).filter((file) => file.endsWith('.arrow')))('the st
   const called = { master, isPlain: true };
   const difference = await restoreChecked(called, readState(called, join(FOLDER, file)));
   if (name === 'instances') {
-    expect([value, difference?.text]).toStrictEqual([[{ sum: 4 }], expect.stringContaining('instances of Mean')]);
+    expect([value, difference]).toStrictEqual([[{ sum: 4 }], expect.stringContaining('instances of Mean')]);
     return;
   }
   expect([value, difference]).toStrictEqual([STATE_SAMPLES[name], null]);
