@@ -72,13 +72,13 @@ test('job wait, job result, the webhook and onComplete name a doubt', async () =
   await once(server, 'listening');
   const posted = once(server, 'request');
   const onDone = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const [job, file] = [{ name: 'lossy', start: 0, end: 3, labels: { batch: '1' } }, join(dir, 'complete.json')];
+  const [job, file] = [{ name: 'lossy', start: 0, end: 1, labels: { batch: '1' } }, join(dir, 'complete.json')];
   const first = await client.submit({ ...job, metadata: { file }, options: { onDone } });
   const second = await client.submit(job);
 
   const named = async (...words: readonly string[]): Promise<number> => {
-    const { code, stdout, stderr } = await polarisIn(dir, ['job', ...words, '--url', url]);
-    expect(code).not.toBe(0);
+    const { exit, stdout, stderr } = await polarisIn(dir, ['job', ...words, '--url', url]);
+    expect(exit).toBeGreaterThan(0);
     expect(stdout).not.toContain(DOUBT);
     return stderr.split(`Not verified: ${DOUBT}`).length - 1;
   };

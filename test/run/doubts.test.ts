@@ -1,5 +1,5 @@
 // @module-tag process
-/** A doubt about a result stands in the last line, in `job show` and in `job verify`, and changes no exit code. */
+/** A run names a loss in its last line, and does not succeed. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -62,24 +62,32 @@ test('the same lookup finds its rows with plain values, and gets no warning', as
 });
 
 test('an emit that comes after its task is named, even if the job would be done before it', async () => {
-  const { stdout, lastLine } = await run(`export class Client {
+  const { stdout, lastLine } = await run(
+    `export class Client {
     async work(task) {
       for await (const { batch } of task.batches()) {
         batch.toArray().forEach(async (row) => { await new Promise((go) => setTimeout(go, 300)); await task.emit(row); });
       }
     }
-  }`);
+  }`,
+    testDirectory(),
+    false,
+  );
   expect([stdout, lastLine]).toEqual([
     '',
-    expect.stringMatching(/^Verified: .*; but the result lacks rows, because emit/),
+    expect.stringMatching(/^Not verified: .*; the result lacks rows, because emit/),
   ]);
 });
 
 test('a refused emit is named if the code swallows its error', nightly(), async () => {
-  const { lastLine } = await run(`export class Client {
+  const { lastLine } = await run(
+    `export class Client {
     async work(task) { for await (const _ of task.points()) task.acknowledge(); await task.emit({ total: 2 }).catch(() => {}); }
-  }`);
-  expect(lastLine).toContain('; but the result lacks rows');
+  }`,
+    testDirectory(),
+    false,
+  );
+  expect(lastLine).toMatch(/^Not verified: .*the result lacks rows/);
 });
 
 test('a search that finds nothing and leaves a timer gets no doubt', nightly(), async () => {

@@ -163,10 +163,20 @@ export class CollectStep {
   }
 
   async #create(number: number): Promise<MasterInstance> {
-    const { job, metadata, epoch, state, kept, checksRestore, edition, preparedFields } = this.#options.order;
+    const { job, metadata, epoch, state, kept, checksRestore, edition, readsStream, preparedFields } =
+      this.#options.order;
     const path = state === null ? null : await this.#download(state);
     const guarded = checksRestore && preparedFields && { preparedFields };
-    const create = { kind: 'create', instance: number, job, metadata, edition, state: path, ...guarded } as const;
+    const create = {
+      kind: 'create',
+      instance: number,
+      job,
+      metadata,
+      edition,
+      readsStream,
+      state: path,
+      ...guarded,
+    } as const;
     const { value: loss } = await this.#run(create).finally(() => discard(path));
     if (loss !== null && checksRestore) throw this.#loss(String(loss));
     return { number, epoch, state, kept };

@@ -350,6 +350,7 @@ export type MasterOrder =
       readonly edition?: number | undefined;
       /** The fields to guard. */
       readonly preparedFields?: readonly string[];
+      readonly readsStream?: boolean | undefined;
       /** Path of an Arrow file to restore; null when nothing has been collected yet. */
       readonly state: string | null;
     }
