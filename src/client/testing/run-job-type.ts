@@ -70,26 +70,18 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
   const { lines, mask, log, secret } = openLog(job);
   const given = job.end === undefined || job.input !== undefined ? null : rangeOf(job, null);
   const preparer = new TestedPreparer(exported.master);
-  const ofPreflight = await preflightOf(preparer, {
-    id,
-    metadata: job.metadata ?? {},
-    delivery,
-    range: given,
-    log,
-    secret,
-  });
-  const warnings = [exportsWarning(module) ?? [], ofPreflight].flat();
+  const starting = { id, metadata: job.metadata ?? {}, delivery, range: given, log, secret };
+  const warnings = [exportsWarning(module) ?? [], await preflightOf(preparer, starting)].flat();
   const table = await tableOf(job.input);
   const { input, fields = {}, ...range } = await planOf(exported, job, { id, log, secret, table, mask }, preparer);
   const metadata = mergeFields(job.metadata ?? {}, fields);
   const tables = await tablesOf(exported, { id, metadata, log, secret }, job.datasets, preparer);
   const points: Point[] = [];
-  const losses: string[] = [];
   // Without points, there is no task.
   const ended =
     range.start === range.end
       ? null
-      : await attempt({
+      : await attemptWithoutLoss({
           type: exported.type,
           isWhole: exported.kind === 'pipeline',
           order: {
@@ -106,14 +98,11 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
           tables,
           log,
           warn: (text) => void (warnings.includes(text) || warnings.push(text)),
-          doubt: ({ text }) => void losses.push(text),
           secret,
           step: ({ points: got }) => {
             if (got !== null) for (let point = got.start; point < got.end; point++) points.push(point);
           },
         });
-  if (ended?.ending === 'fail') throw new PolarisError('BAD_OPTION', ended.error);
-  if (losses.length > 0) throw new PolarisError('BAD_OPTION', losses[0]);
   const emitted = (await ended?.data.outputs()) ?? [];
   const run = {
     points,
@@ -137,6 +126,15 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
   // Imported on demand: it needs Arrow.
   const { applyAll } = await import('./tested-partitions.ts');
   return { ...run, ...(await applyAll(exported.partition, emitted, context)) };
+}
+
+/** @throws what `work` throws, the failure of the task, and its first doubt */
+async function attemptWithoutLoss(options: Parameters<typeof attempt>[0]): ReturnType<typeof attempt> {
+  const losses: string[] = [];
+  const ended = await attempt({ ...options, doubt: ({ text }) => void losses.push(text) });
+  const error = ended.ending === 'fail' ? ended.error : losses[0];
+  if (error !== undefined) throw new PolarisError('BAD_OPTION', error);
+  return ended;
 }
 
 interface TestedLog {
