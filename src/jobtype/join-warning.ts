@@ -12,14 +12,14 @@ export interface JoinMismatch {
   readonly tableType: string;
 }
 
-const LOGGED = /^warning: (".*" is a \w+ in the input and a \w+ in the table ".*)$/;
+const LOGGED = /^warning: ".*" is a \w+ in the input and a \w+ in the table "/;
 
 export function joinWarning({ column, table, inputType, tableType }: JoinMismatch): string {
   const types = `"${column}" is a ${inputType} in the input and a ${tableType} in the table "${table}"`;
   return `${types}, so a lookup by this column finds nothing unless the code converts it. Give both one type`;
 }
 
-/** Returns the warning in a line of a job's log, or null for any other line. */
-export function joinWarningIn(line: string): string | null {
-  return LOGGED.exec(line)?.[1] ?? null;
+/** @param line a line of a job's log */
+export function isJoinWarning(line: string): boolean {
+  return LOGGED.test(line);
 }

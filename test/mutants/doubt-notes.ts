@@ -20,7 +20,6 @@ const OLD_VOTER = test(
 const RULES: readonly Rule[] = [
   ['a doubt is no flaw', HIDDEN, 'src/state/model/success.ts', "if (kind !== 'join')", 'if (false)', REPORTS],
   ['a notice has no warnings', HIDDEN, 'src/leader/masters/job-report.ts', '...(warnings.length > 0 && { warnings }),', '', test('test/leader/masters/notice-text.test.ts', 'a notice has the doubts of its job, without passwords and within the size of a chat message')],
-  ['job wait does not print the warning about a join', HIDDEN, 'src/cli/terminal/end-lines.ts', '[...warnings, ...notes]', 'notes', builtTest('test/run/doubts.test.ts', 'a join of different integer types gets one warning in each command, and no doubt')],
   ['a streak compares the causes', UNPAUSED, 'src/state/job/failure-streak.ts', "job.supports('errorCauses') ?", 'false ?', test('test/state/failure-streak.test.ts', 'pause their job, get their attempts back, and show the last cause')],
   ['a streak ignores the causes beside an old voter', SPLIT, 'src/state/job/failure-streak.ts', "job.supports('errorCauses') ?", 'true ?', OLD_VOTER],
   ['failed ranges with different causes merge beside an old voter', SPLIT, 'src/state/job/failed-ranges.ts', "supports(protocol, 'errorCauses') ?", 'true ?', OLD_VOTER],

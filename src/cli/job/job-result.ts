@@ -101,7 +101,7 @@ async function writeWithNotes(io: CliIo, args: CliArguments, target: Target, sig
   const printNotes = async (): Promise<void> => {
     // The job may have been deleted since, which does not change the exit code.
     const job = await client.show(positionalOf(args, 'id')).catch(unlessAnswered);
-    if (job !== null) await printEndLines(io, client, job);
+    if (job !== null) printEndLines(io, job);
   };
   try {
     const exit = await writeResult(io, client, args, target, { signal, range });

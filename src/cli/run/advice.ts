@@ -59,6 +59,7 @@ function adviceFor(invocation: CliInvocation, job: JobJson): string {
     return `To go on, repeat ${sameCommand(invocation)} with a higher budget.`;
   if (trial !== undefined)
     return `To run the rest, repeat ${sameCommand(invocation)} without pauseAfter, or with a larger one.`;
+  if (isPausedFor(job, 'doubt')) return 'Fix the code, and start over with --again.';
   const { memoryMb } = splitMemoryCommands(reason ?? '');
   if (memoryMb !== null)
     return `To run what is missing with more memory, repeat ${sameCommand(invocation)} with --option memoryMb=${memoryMb}`;

@@ -18,7 +18,6 @@ import { staleFilesText } from '../../run/versions/source-text.ts';
 import { notableVariables } from '../../run/versions/variables.ts';
 import { hasRefusedRows } from '../../state/model/reasons.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
-import { joinWarnings } from '../terminal/end-lines.ts';
 import { styled } from '../terminal/escape-codes.ts';
 import { type CliClient, colours, hint } from '../terminal/io.ts';
 import { exitOf } from '../terminal/job-exit.ts';
@@ -69,8 +68,6 @@ export async function conclude(
     ...(how === 'stored' && { finishedAt: start.job.finishedAt }),
   };
   await explainFailures(invocation, job, filter);
-  // The tasks that have warned may have run for an earlier command.
-  if (!filter.hasWarnedOfJoin) for (const text of await joinWarnings(engine.client, job)) say(`warning: ${text}`);
   for (const one of how === 'stored' ? [] : (job.asideWorkers ?? []))
     io.stderr.write(`Worker ${plainText(avoidedWorkerText(one))}\n`);
   const goesOn = invocation.work.catchUp !== undefined && Boolean(verified.sink?.details?.beyond?.rows);
@@ -91,7 +88,7 @@ export async function conclude(
     (isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null) ??
     (isProven(verified) ? (lost[0] ?? null) : null);
   const canReuse = isReusable(invocation.work.request, invocation.work.source !== null);
-  const own = [...filter.warnings, ...lost, ...differencesOf(invocation, start, job, variables), ...kept, ...notes];
+  const own = [...lost, ...differencesOf(invocation, start, job, variables), ...kept, ...notes];
   const lasting = invocation.work.catchUp === undefined ? [] : [...lastingNotes(verified), ...own];
   const carried = earlier.filter((note) => !lasting.includes(note)).map((note) => `in an earlier round, ${note}`);
   if (objection === null) say(proofLine(job, verified, how === 'stored', answers, [...own, ...carried], canReuse));

@@ -6,7 +6,7 @@
  */
 
 import { withoutCauses } from '../../base/failures/cause-mark.ts';
-import { joinWarningIn } from '../../jobtype/join-warning.ts';
+import { isJoinWarning } from '../../jobtype/join-warning.ts';
 import { WORK_WARNINGS } from '../../jobtype/work-mistakes.ts';
 import { errorPattern } from '../../protocol/api/error-groups.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
@@ -25,12 +25,10 @@ const JOB_WARNINGS = new Set(Object.values(WORK_WARNINGS).map((text) => `warning
 type FilteredJob = Pick<JobJson, 'input' | 'rows'>;
 
 export class RepeatFilter {
-  hasWarnedOfJoin = false;
   readonly #job: FilteredJob;
   readonly #errorPatterns = new Set<string>();
   /** For each point and line, the epoch of the attempt that has printed it. */
   readonly #epochs = new Map<string, number | null>();
-  readonly #warnings = new Set<string>();
   #recent: readonly string[] = [];
 
   constructor(job: FilteredJob) {
@@ -40,8 +38,6 @@ export class RepeatFilter {
   /** Returns the lines to print. @param message the lines that a task has written at once */
   pass(message: readonly OutputLineJson[]): readonly string[] {
     const lines = this.#newLines(message).map(printable);
-    for (const line of lines) if (JOB_WARNINGS.has(line)) this.#warnings.add(line);
-    for (const line of lines) if (isJoinWarning(line)) this.hasWarnedOfJoin = true;
     this.#recent = [...this.#recent, ...lines].slice(-RECENT_LINES);
     return lines;
   }
@@ -52,11 +48,6 @@ export class RepeatFilter {
     const screen = comparable(this.#recent.join(' '));
     const [, cause, message = ''] = /^(.+?): (?:stdout: )?(.+)$/s.exec(error) ?? [];
     return cause !== undefined && screen.includes(comparable(message)) ? `${cause} (printed above)` : error;
-  }
-
-  /** The first sentence of each warning about lost rows. The last line repeats them, since they have scrolled away. */
-  get warnings(): readonly string[] {
-    return Array.from(this.#warnings, (text) => text.split('. ')[0]!);
   }
 
   #newLines(message: readonly OutputLineJson[]): readonly string[] {
@@ -88,10 +79,6 @@ export class RepeatFilter {
     this.#epochs.set(key, epoch);
     return false;
   }
-}
-
-function isJoinWarning(line: string): boolean {
-  return joinWarningIn(line) !== null;
 }
 
 /** The spaces at both ends make a search match whole words. */

@@ -79,7 +79,7 @@ export async function waitForJob(
     view.end();
     const exit = options.row === undefined ? exitOf(job) : await exitAtRow(client, job, options.row);
     if (options.row === undefined || exit !== 0) await explainEnd(io, client, job, { codePaths: options.codePaths });
-    await printEndLines(io, client, job);
+    printEndLines(io, job);
     return { exit, job };
   } catch (thrown) {
     view.end();
@@ -169,7 +169,7 @@ export async function waitForJobs(
   // Jobs that had ended before the wait have not been reported yet.
   for (const job of options.known.filter(({ finishedAt }) => finishedAt !== null)) {
     if (exitOf(job) === ERRORS.FAILED_RANGES.exit) await reportAmongOthers(io, client, job);
-    else await printEndLines(io, client, job, headingOf(job));
+    else printEndLines(io, job, headingOf(job));
   }
   for (const job of stalled) await reportAmongOthers(io, client, job);
   const jobs = [...ended.values(), ...stalled];
@@ -180,7 +180,7 @@ export async function waitForJobs(
 async function reportAmongOthers(io: CliIo, client: CliClient, job: JobJson): Promise<void> {
   io.stderr.write(headingOf(job));
   await explainEnd(io, client, job);
-  await printEndLines(io, client, job);
+  printEndLines(io, job);
 }
 
 function headingOf(job: JobJson): string {

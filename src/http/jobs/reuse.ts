@@ -16,6 +16,7 @@ import type { Handle } from '../../base/tables/handle.ts';
 import type { JobId, Range } from '../../base/types.ts';
 import type { EarlierJob, Taken } from '../../data/reuse/comparison.ts';
 import type { NewRows } from '../../data/reuse/match-tables.ts';
+import { uncountedFlawTexts } from '../../protocol/api/end-texts.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
 import { REUSE_WAIT_MS } from '../../protocol/api/reuse.ts';
 import { rangeList } from '../../state/codec/range-shapes.ts';
@@ -28,6 +29,7 @@ import type { JobSpec, RestoreMark } from '../../state/model/job-types.ts';
 import { gapsOf, joined, type RangeList } from '../../state/model/range-list.ts';
 import { hasRefusedRows } from '../../state/model/reasons.ts';
 import { hasRowsLeft, mayReuse, type ReusedRows } from '../../state/model/reuse.ts';
+import { endFactsOf } from '../../state/model/success.ts';
 import { trialSize } from '../../state/model/trial.ts';
 import { mayUse } from '../access/access-guard.ts';
 import { versionRanges, versionsIn } from '../code/versions.ts';
@@ -175,8 +177,9 @@ function checkTakeOver(request: FastifyRequest, spec: JobSpec, { job }: EarlierJ
   const isRenamed = spec.named !== undefined && isFunction(spec.code) && isFunction(job.spec.code);
   if (name !== spec.name && !isRenamed)
     throw new PolarisError('BAD_REQUEST', `job ${id} is of another type than "${spec.name}"`);
-  if (hasRefusedRows(job)) {
-    const why = `job ${id} lacks rows that emit() has refused, so its points cannot be reused`;
+  const [flaw] = hasRefusedRows(job) ? ['emit() has refused some rows'] : uncountedFlawTexts(endFactsOf(job));
+  if (flaw !== undefined) {
+    const why = `the points of job ${id} cannot be reused, since ${flaw}`;
     throw new PolarisError('WRONG_STATE', `${why}; nothing ran. To run all rows, use --again`);
   }
   const hasUncertain = job.uncertainPoints > 0 || (job.spec.named?.absent?.uncertain.length ?? 0) > 0;

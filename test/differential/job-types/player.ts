@@ -12,8 +12,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Table, tableFromIPC } from 'apache-arrow';
 import { LocalCluster } from '../../../chaos/cluster.ts';
-import { joinWarnings } from '../../../src/cli/terminal/end-lines.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
+import { isJoinWarning } from '../../../src/jobtype/join-warning.ts';
 import type { JobJson } from '../../../src/protocol/api/jobs.ts';
 import type { Doubt } from '../../../src/state/model/doubts.ts';
 import type { Reexecuted } from '../../../src/state/model/views.ts';
@@ -191,7 +191,7 @@ class Player {
       crash,
       state: shown.state,
       errors: [...(shown.reason === null ? [] : [shown.reason]), ...(await this.#errors(job))],
-      warnings: [...(submitted.warnings ?? []), ...(await joinWarnings(this.#client, { ...shown, doubts: [] }))],
+      warnings: [...(submitted.warnings ?? []), ...(await this.#joinWarnings(shown))],
       isCovered: proof.covered,
       repeated: proof.reexecuted,
       notRun: proof.endedEarly?.notRun,
@@ -221,6 +221,12 @@ class Player {
   }
 
   /** Returns the errors of the job's points, except the retries that its specification has planned. */
+  async #joinWarnings({ id, tables }: JobJson): Promise<string[]> {
+    const texts: string[] = [];
+    if (tables !== undefined) for await (const { text } of this.#client.logs(id)) texts.push(text);
+    return texts.filter(isJoinWarning).map((text) => text.replace('warning: ', ''));
+  }
+
   async #errors({ spec, submitted }: Job): Promise<string[]> {
     const { failed, retrying = [] } = await this.#client.failures(submitted.id);
     const isPlanned = ({ error }: { error: string }) =>
