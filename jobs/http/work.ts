@@ -20,7 +20,6 @@ import { CallFailed, wait } from './caller.ts';
 import type { CallPlan, InputRow } from './calls.ts';
 import { countRequests, describeCalls, REQUESTS_SHOWN } from './describe.ts';
 import { endingAfter } from './ending.ts';
-import { FirstAnswers } from './first-answers.ts';
 import { Hosts } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { Pace } from './pace.ts';
@@ -69,7 +68,6 @@ class TaskRun {
   readonly #plan: CallPlan;
   readonly #pace: Pace;
   readonly #hosts: Hosts;
-  readonly #firstAnswers: FirstAnswers;
   /** The reader is null if no request has a row. */
   readonly #rows: RowReader | null;
   /** The rows of the next points, as far as they were read. */
@@ -87,8 +85,6 @@ class TaskRun {
       sleep: wait,
     });
     this.#hosts = new Hosts(task, this.#pace);
-    // Without `services`, a task cannot tell the first answers from those after a resume.
-    this.#firstAnswers = FirstAnswers.of(task.job, task.services?.order.hasSucceeded ?? true);
     this.#service = new Service({
       ...{ task, metadata: task.metadata, environment },
       pace: this.#pace,
@@ -121,6 +117,7 @@ class TaskRun {
         // Retries may have used up the task's share of the rate limit. The remaining points are granted again in the
         // next second.
         if (next === end || (next > start && !this.#pace.allows(size))) return null;
+        if (task.services?.lacksPaths) return null;
         await clock.turn(window);
         // Without a token no point is begun, so none can fail or become uncertain.
         await this.#service.prepare();
@@ -191,8 +188,10 @@ class TaskRun {
     const { origin, host } = call.url;
     this.#hosts.reached(origin);
     const result = this.#task.metadata.result === undefined ? null : results;
-    const pause = this.#firstAnswers.add(results);
-    if (pause !== undefined) return { kind: 'done', result, wait: pause };
+    for (const { status, itemStatus, isNull, lacksAll = null } of results) {
+      // Other statuses that count as done have a different body, and a null item has no fields.
+      if ((itemStatus ?? status) < 300 && !isNull) this.#task.services?.answered(lacksAll);
+    }
     const ms = this.#hosts.canDefer ? waitMsOf(answer.status, answer.headers, 'done') : null;
     if (ms === null) return { kind: 'done', result };
     const reason = `${host} answered ${answer.status} and asks to wait`;
@@ -254,7 +253,6 @@ class TaskRun {
   }
 
   async close(): Promise<void> {
-    if (this.#task.signal.aborted) this.#firstAnswers.stop();
     this.#service.close();
     await this.#rows?.close();
   }

@@ -21,6 +21,8 @@ export const SINCE = {
   setUpTimes: 14,
   /** Jobs have an edition (state/model/edition.ts). Workers and Masters of 0.7.0 would ignore it. */
   editions: 14,
+  /** Tasks count their first answers for the leader. Nodes of 0.7.0 neither get nor send the counts. */
+  answerCounts: 14,
 } as const;
 
 /**

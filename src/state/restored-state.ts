@@ -26,7 +26,7 @@ import { isFinished } from './job/job-lifecycle.ts';
 import { withoutLostOutputs } from './lost-outputs.ts';
 import { BlobReferences } from './model/blob-references.ts';
 import { isEndedByMaster } from './model/early-end.ts';
-import { REASONS } from './model/reasons.ts';
+import { isPausedFor, REASONS } from './model/reasons.ts';
 import { countIn, countOf, pointsOf } from './model/selection.ts';
 import { qualified } from './namespaces/namespace.ts';
 import { decodeState, encodeState, type StateImage } from './registries/state-snapshot.ts';
@@ -146,7 +146,9 @@ function withoutLeases(image: JobImage, source: Stream | undefined, at: number):
   job.disown();
   const { overstated, wereRefused, forgiven, firstFailures, tasks } = job;
   const after: JobImage = { ...copyOfJob(job), tasks, overstated, wereRefused, forgiven, firstFailures };
-  return job.finished ? after : { ...after, state: 'paused', reason: REASONS.restored };
+  // Keep the pause of a job that has nothing left to run, because only the resume of that pause finishes it.
+  const isOver = job.finished || (job.isWorked && isPausedFor(job, 'missingPaths'));
+  return isOver ? after : { ...after, state: 'paused', reason: REASONS.restored };
 }
 
 /** Decodes the new snapshot and checks it, so that the check covers exactly what the new cluster will load. */

@@ -33,7 +33,7 @@ import { allowsSchema } from './model/joined-schema.ts';
 import { unsettledOf } from './model/overtaken.ts';
 import { wantsPauseNotices } from './model/pause-notices.ts';
 import { contains, joined } from './model/range-list.ts';
-import { hasRefusedRows } from './model/reasons.ts';
+import { hasRefusedRows, isPausedFor } from './model/reasons.ts';
 import { countIn, countOf, pointsOf } from './model/selection.ts';
 import { hasReachedPause } from './model/trial.ts';
 import type { JobView, Reexecuted, StateView } from './model/views.ts';
@@ -402,10 +402,10 @@ function checkState(job: JobView): void {
   const over = isBegun && !job.isOpenEnded && job.tasks.length === 0 && job.coveredPoints + job.failedPoints === total;
   // A cancelled job can be fully covered, because cancelling may make all its open points uncertain.
   const isSettled = state === 'done' || state === 'failed' || (over && state === 'cancelled');
-  // A job without open points may still wait for its Master's result, its partitions, its sink or a merge.
+  // A job without open points may still wait for its Master's result, its partitions, its sink, a merge or a resume.
   const lacksResult = job.partitions !== null || (spec.collects && job.failedPoints === skippedPoints(job));
-  const isAwaited =
-    (lacksResult || job.sink?.confirmedAt === null || firstWithLate(job.outputs) >= 0) && !isFinished(state);
+  const lacksStep = job.sink?.confirmedAt === null || firstWithLate(job.outputs) >= 0;
+  const isAwaited = (lacksResult || lacksStep || isPausedFor(job, 'missingPaths')) && !isFinished(state);
   assert(over === isSettled || (over && isAwaited) || isEndedByMaster(job), 'a job without open points is finished');
   assert(state !== 'pending' || job.startedAt === null, 'a pending job was never granted');
   assert(state !== 'running' || job.startedAt !== null, 'a running job was granted');

@@ -105,6 +105,7 @@ const SERVICES = {
   reached: [7],
   refusal: { service: SERVICE, isOnly: false, waitMs: 30_000, outcome: 'refused', sentPoints: 3 },
 } as const;
+const SERVICE_ORDER = { held: [SERVICE], isDeferred: true, hasSucceeded: false };
 const DEFERRAL = { service: SERVICE, refusals: 2, mark: 69_000, waitMs: 30_000 };
 const ORDER = {
   ...{ epoch: 70_000, job: JOB_1, name: 'mail', start: -5, end: 2 ** 53 - 1, cursor: 4_096, claimed: 4_100 },
@@ -844,13 +845,15 @@ function withOptionalFields(message: WireMessage, version: number): WireMessage 
     case 'report': {
       const columns = [{ path: 'tags[]', type: 'utf8' }];
       const outputs = [{ ...OUTPUTS[0], stamp: 0, content: Uint8Array.of(1, 2, 3), columns }];
-      const fields = { services: SERVICES, setUp: 'lasting', spent: SPENT, outputs } as const;
+      const services = { ...SERVICES, ...(version >= 14 && { answers: { count: 3, lacking: '"a" for "result.a"' } }) };
+      const fields = { services, setUp: 'lasting', spent: SPENT, outputs } as const;
       return { ...message, reports: message.reports.map((one) => ({ ...withNonRetryable(one), ...fields })) };
     }
     case 'reported':
       return { ...message, results: message.results.map((one) => ({ ...one, reportGapMs: 40 })) };
     case 'leases': {
-      const fields = { ...ORDER_FIELDS, ...(version >= 14 && { edition: 14 }) };
+      const services = { ...SERVICE_ORDER, countsAnswers: true };
+      const fields = { ...ORDER_FIELDS, ...(version >= 14 && { edition: 14, services }) };
       return { ...message, orders: message.orders.map((order) => ({ ...order, ...fields })) };
     }
     default:
@@ -864,7 +867,7 @@ const ORDER_FIELDS: Partial<TaskOrder> = {
   slices: SLICES,
   partitions: 300,
   options: { ...OPTIONS, ...OPTIONS_6, ...OPTIONS_7 },
-  services: { held: [SERVICE], isDeferred: true, hasSucceeded: false },
+  services: SERVICE_ORDER,
   code: SENT.code,
   metered: true,
   keptKeys: KEPT_KEYS,

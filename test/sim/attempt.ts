@@ -38,6 +38,8 @@ export interface JobModel {
   readonly failureChance?: number;
   /** The error of its poison points, in place of the usual one. */
   readonly poisonError?: string;
+  /** Its answers lack the paths of `result`, except those of these points. Absent: it has no `result`. */
+  readonly pointsWithPath?: readonly Point[];
 }
 
 /** Sums of many small times differ in the last bits. */

@@ -10,6 +10,7 @@ import { waitReason } from '../../src/base/errors.ts';
 import { isNonRetryable } from '../../src/base/failures/non-retryable.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { readRetryAfter } from '../../src/base/services/retry-after.ts';
+import { TaskServices } from '../../src/base/services/services.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import { CallWindow, type Settlement, type Settling } from '../../src/jobtype/calls/call-window.ts';
 import { CUT_OFF, type Ended, type Failed, type Outcome } from '../../src/jobtype/calls/outcome.ts';
@@ -75,6 +76,7 @@ export class CallAttempt extends Attempt {
   readonly #settling: Settling;
   readonly #width: number;
   readonly #chunk: number;
+  readonly #services: TaskServices | null;
   #calls: Call[] = [];
   #cursor: Point;
   #done: Range[] = [];
@@ -95,6 +97,7 @@ export class CallAttempt extends Attempt {
     const isCareful = settling === 'in-order' && (order.attempts > 0 || delivery === 'at-most-once');
     const gather = model.callee?.narrows ? { gather: { ms: commitIntervalMs, points: commitEvery / 2 } } : {};
     this.#host = host;
+    this.#services = services === undefined ? null : new TaskServices(services);
     this.#timeoutMs = JSON.parse(order.metadata).timeoutMs ?? TIMEOUT_MS_DEFAULT;
     this.#settling = settling;
     this.#width = isCareful ? 1 : widthOf(order, order);
@@ -166,14 +169,14 @@ export class CallAttempt extends Attempt {
     const ended = this.#calls.filter(({ endsAt }) => endsAt <= now);
     this.#calls = this.#calls.filter(({ endsAt }) => endsAt > now);
     for (const { range, parts } of ended) {
-      for (const part of parts) if (part.outcome.kind === 'done') this.#host.succeeded(part.range);
+      for (const part of parts) if (part.outcome.kind === 'done') this.#succeeded(part.range);
       this.#window.ended(range, parts, now);
     }
     const isFull = this.#beginAll(now);
     for (let one = this.#window.takeSettlement(now); one !== null; one = this.#window.takeSettlement(now)) {
       this.#settle(one);
     }
-    if (this.#window.isOver) return this.#host.finish(this.#ending(), this.#done);
+    if (this.#window.isOver) return this.#host.finish(this.#withAnswers(this.#ending()), this.#done);
     const unreported = this.#cursor - this.reportedCursor;
     const isDue =
       unreported > 0 && (isFull || now >= this.#reportAt || unreported >= this.order.options.commitEvery / 2);
@@ -186,6 +189,18 @@ export class CallAttempt extends Attempt {
     if (now >= this.#stalledAt) this.#stall(now);
   }
 
+  #succeeded(range: Range): void {
+    this.#host.succeeded(range);
+    const hasPath = this.model.pointsWithPath?.some((point) => point >= range.start && point < range.end) ?? true;
+    this.#services?.answered(hasPath ? null : 'the path');
+  }
+
+  #withAnswers(ending: Omit<ExecutorEnding, 'outputs'>): Omit<ExecutorEnding, 'outputs'> {
+    const answers = this.#services?.report?.answers;
+    if (answers === undefined || this.model.pointsWithPath === undefined) return ending;
+    return { ...ending, services: { reached: [], refusal: null, ...ending.services, answers } };
+  }
+
   get #reportAt(): number {
     return this.#cursor > this.reportedCursor ? this.reportedAt + this.reportMs : NEVER;
   }
@@ -196,7 +211,7 @@ export class CallAttempt extends Attempt {
       const { start } = next;
       const left = Math.min(next.end ?? this.end, this.paidEnd) - start;
       const range = { start, end: start + Math.min(this.#chunk, left) };
-      if (left <= 0) this.#window.declined(next);
+      if (left <= 0 || this.#services?.lacksPaths) this.#window.declined(next);
       else if (range.end > this.allowed) return true;
       else if (next.end !== null && this.#givesBack()) this.#window.giveBack();
       else this.#begin(range, now);

@@ -168,6 +168,7 @@ export class Scenario {
     calls?: CallModel;
     poison?: Point[];
     poisonError?: string;
+    pointsWithPath?: Point[];
     delivery?: Delivery;
     /** Its sink confirms it. */
     confirms?: boolean;
@@ -205,6 +206,7 @@ export class Scenario {
       ...(calls && { calls }),
       ...(data && { data }),
       ...(poisonError && { poisonError }),
+      ...(job.pointsWithPath && { pointsWithPath: job.pointsWithPath }),
     };
     this.world.models.set(spec.id, { pointMs, poison: new Set(job.poison), exposure: 'window', ...more });
     let acknowledged = false;

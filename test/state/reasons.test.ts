@@ -15,6 +15,7 @@ const TEXTS: readonly (readonly [cause: Cause, parts: readonly string[], text: s
   ['firstFailures', ['10', ' in a row'], 'its first 10 tasks failed in a row'],
   ['failures', ['3', ''], '3 points failed'],
   ['sharedFailure', ['20', 'no credit'], 'its last 20 calls failed with the same error: no credit'],
+  ['missingPaths', ['3', '"a"'], 'its first 3 answers lack "a"'],
   ['sink', [': a * #\n$& b'], 'its sink has not confirmed it: a * #\n$& b'],
   [
     'outputs',

@@ -13,6 +13,11 @@ export const HELD_SERVICES_MAX = 100;
  */
 export const REACHED_SERVICES_MAX = 8;
 
+/** A job pauses if this many first answers have none of the paths of its `result`. Fewer often lack an optional field. */
+export const FIRST_ANSWERS = 10;
+/** The limit on the text that names the lacking paths. It leaves room for the advice in the reason of a pause. */
+export const LACKING_LENGTH_MAX = 500;
+
 /** A hash of the service's origin, which is short whatever the data contains. */
 export type ServiceId = number;
 
@@ -23,6 +28,8 @@ export interface ServiceOrder {
   readonly isDeferred: boolean;
   /** True once any point of the job is done. */
   readonly hasSucceeded: boolean;
+  /** True while the leader counts the job's first answers (leader/dispatch/first-answers.ts). */
+  readonly countsAnswers?: boolean;
 }
 
 /** Why a task gives back the points that it has begun and not acknowledged. */
@@ -41,10 +48,18 @@ export interface ServiceRefusal {
   readonly sentPoints: number;
 }
 
+/** The answers of a task, up to the first that has a path of the job's `result`. */
+export interface AnswerCount {
+  readonly count: number;
+  /** Names the paths that all these answers lack; null if the last one has a path. */
+  readonly lacking: string | null;
+}
+
 export interface ServiceReport {
   /** Services that accepted a request of the task. */
   readonly reached: readonly ServiceId[];
   readonly refusal: ServiceRefusal | null;
+  readonly answers?: AnswerCount;
 }
 
 /** Collects what job code learns about services during one lease. */
@@ -53,6 +68,7 @@ export class TaskServices {
   /** Set just before the code throws SERVICE_UNAVAILABLE, when none of its requests is under way. */
   refusal: ServiceRefusal | null = null;
   readonly #reached: ServiceId[] = [];
+  #answers: AnswerCount | undefined;
 
   constructor(order: ServiceOrder) {
     this.order = order;
@@ -62,9 +78,24 @@ export class TaskServices {
     if (this.#reached.length < REACHED_SERVICES_MAX && !this.#reached.includes(service)) this.#reached.push(service);
   }
 
+  /** @param lacking names the paths of `result` if the answer has none of them */
+  answered(lacking: string | null): void {
+    const before = this.#answers;
+    if (this.order.countsAnswers !== true || before?.lacking === null) return;
+    this.#answers = { count: (before?.count ?? 0) + 1, lacking: lacking && (before?.lacking ?? lacking) };
+  }
+
+  /** True if the task must end, because its own answers are enough for the leader to pause the job. */
+  get lacksPaths(): boolean {
+    const answers = this.#answers;
+    return answers !== undefined && answers.lacking !== null && answers.count >= FIRST_ANSWERS;
+  }
+
   /** Undefined if there is nothing to say, as for most job types. */
   get report(): ServiceReport | undefined {
     const { refusal } = this;
-    return refusal === null && this.#reached.length === 0 ? undefined : { reached: this.#reached, refusal };
+    const answers = this.#answers;
+    if (refusal === null && this.#reached.length === 0 && answers === undefined) return undefined;
+    return { reached: this.#reached, refusal, ...(answers && { answers }) };
   }
 }

@@ -57,10 +57,8 @@ export interface Stopped {
 
 export type Setback = Failed | Wait | Pause | Stopped;
 
-/** After a call that is done, the next ones may have to `wait`: for a used-up quota, or for the user. */
-export type Outcome<Result> =
-  | { readonly kind: 'done'; readonly result: Result | null; readonly wait?: Wait | Pause }
-  | Setback;
+/** After a call that is done, the next ones may have to `wait` for a used-up quota. */
+export type Outcome<Result> = { readonly kind: 'done'; readonly result: Result | null; readonly wait?: Wait } | Setback;
 
 /** The outcome of some consecutive points of a call. */
 export interface Ended<Result> {

@@ -14,6 +14,7 @@ import type { ServiceId } from '../../base/services/services.ts';
 import { isoTime } from '../../base/text/iso-time.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import type { JobView } from '../../state/model/views.ts';
+import type { FirstAnswers } from './first-answers.ts';
 import type { HoleTracker } from './hole-tracker.ts';
 import type { JobRateLimiter } from './job-rate-limiter.ts';
 import type { OutageTracker } from './outage-tracker.ts';
@@ -33,6 +34,8 @@ interface JobHolds {
   outages?: OutageTracker;
   /** This is present once the job's code has reported which services it calls. */
   refusals?: ServiceRefusals;
+  /** This is present if this leader has seen an `http` job before any of its points was done. */
+  firstAnswers?: FirstAnswers;
   health?: WorkerHealth;
   /** This is present once the job's code has skipped points. */
   holes?: HoleTracker;

@@ -31,6 +31,7 @@ import { isOutdated } from '../../state/model/spec-changes.ts';
 import { pausePointOf, pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, Task, WorkerView } from '../../state/model/views.ts';
 import { freeWidth, widthOf } from '../../state/model/width.ts';
+import { FirstAnswers } from './first-answers.ts';
 import { FreeSlots } from './free-slots.ts';
 import { type GrantCommand, type GrantFacts, GrantPlanner } from './grant-planner.ts';
 import type { HoldTable } from './hold-table.ts';
@@ -95,7 +96,7 @@ export class TaskDispatcher {
       budgets: this.#budgets,
       queues: this.#queues,
       freeSlots: this.#freeSlots,
-      isThrottled: (job) => this.#throttleMonitor.hold(job) !== null,
+      isThrottled: (job) => this.#throttleMonitor.hold(job) !== null || this.#awaitsCounts(job),
     });
     this.#holds = this.#grantPlanner.holds;
     this.#taskSplitter = new TaskSplitter({ table, rates: this.#rates, wantsMore: (job) => this.#wantsMore(job) });
@@ -180,7 +181,30 @@ export class TaskDispatcher {
       held: this.#holds.get(task.job).refusals?.heldFor(task, this.#now()) ?? [],
       isDeferred: task.deferral !== undefined,
       hasSucceeded: succeededPoints(job) > 0,
+      ...(this.#firstAnswersOf(job) && { countsAnswers: true }),
     };
+  }
+
+  /** Returns the count of the job's first answers; undefined if they are not counted, or no longer. */
+  #firstAnswersOf(job: JobView): FirstAnswers | undefined {
+    const { spec } = job;
+    const isNew = succeededPoints(job) === 0 && traitsOf(spec).sendsRequests;
+    if (isNew) this.#holds.ensure(spec.id, 'firstAnswers', () => new FirstAnswers());
+    const { firstAnswers } = this.#holds.get(spec.id);
+    return firstAnswers?.isOver ? undefined : firstAnswers;
+  }
+
+  /** Whether the job will pause for its first answers, unless one of its running tasks reports a path. */
+  #awaitsCounts(id: JobId): boolean {
+    return this.#holds.get(id).firstAnswers?.areEnough === true && this.#options.table.job(id)?.taskCount !== 0;
+  }
+
+  #countAnswers(job: JobView, task: Task, report: TaskReport): void {
+    const firstAnswers = this.#firstAnswersOf(job);
+    if (firstAnswers === undefined || report.ending === null) return;
+    const reason = firstAnswers.ended(job, task, report);
+    if (reason !== null) this.#pause(task, reason);
+    else if (firstAnswers.areEnough) this.#recall(job);
   }
 
   /**
@@ -352,6 +376,7 @@ export class TaskDispatcher {
       const refusals = report.services === undefined ? holds.refusals : this.#holds.refusalsOf(task.job);
       if (refusals?.reported(task, report, this.#now())) this.#needsPlan = true;
       if (hasSuccess(job, task, report)) holds.health?.reportsSuccess(worker);
+      this.#countAnswers(job, task, report);
       const begun = placeOf(job, report.begun);
       if (report.ending !== null) this.#endReported(job, inPlaces(job, task), report, begun);
       else if (this.#budgets.begun(task.epoch, begun) !== null) this.replan(task.job);
@@ -574,6 +599,8 @@ export class TaskDispatcher {
     }
     if (job.asideWorkers.length > 0) this.#holds.healthOf(job);
     if (isPausedFor(job, 'sharedFailure')) this.#holds.healthOf(job).sharesFailure();
+    const firstAnswers = isPausedFor(job, 'missingPaths') ? this.#firstAnswersOf(job) : undefined;
+    if (firstAnswers !== undefined) firstAnswers.isOver = true;
     // Lift the holds of a paused job, so that it retries its services as soon as it is resumed.
     if (job.state === 'paused') this.#holds.lift(job, this.#now());
     const { maxConcurrency } = job.controls;

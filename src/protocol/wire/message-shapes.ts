@@ -28,7 +28,9 @@ import { PolarisError } from '../../base/errors.ts';
 import * as limits from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import {
+  type AnswerCount,
   HELD_SERVICES_MAX,
+  LACKING_LENGTH_MAX,
   REACHED_SERVICES_MAX,
   type ServiceOrder,
   type ServiceRefusal,
@@ -183,6 +185,7 @@ const serviceOrder = struct<ServiceOrder>({
   held: list(natural, HELD_SERVICES_MAX),
   isDeferred: flag,
   hasSucceeded: flag,
+  countsAnswers: optionalSince(SINCE.answerCounts, flag),
 });
 const serviceReport = struct<ServiceReport>({
   reached: list(natural, REACHED_SERVICES_MAX),
@@ -194,6 +197,10 @@ const serviceReport = struct<ServiceReport>({
       outcome: oneOf('held', 'refused', 'unknown', 'failed'),
       sentPoints: natural,
     }),
+  ),
+  answers: optionalSince(
+    SINCE.answerCounts,
+    struct<AnswerCount>({ count: natural, lacking: nullable(cutText(LACKING_LENGTH_MAX)) }),
   ),
 });
 
@@ -309,14 +316,16 @@ const wholeReport = struct<TaskReport>({
 });
 
 /**
- * A report with `spent` shortens a long error by this much, so that the reports of all slots still fit into a frame.
+ * A report with `spent` or `answers` shortens a long error by this much, so that the reports of all slots still fit into
+ * a frame.
  */
 const SPENT_CHARACTERS = 128;
+const ANSWERS_CHARACTERS = LACKING_LENGTH_MAX + 8;
 const report = mapped<TaskReport, TaskReport>(wholeReport, {
-  store: (value) =>
-    value.spent === undefined
-      ? value
-      : { ...value, error: clipText(value.error, limits.ERROR_TEXT_MAX - SPENT_CHARACTERS) },
+  store: (value) => {
+    const taken = (value.spent ? SPENT_CHARACTERS : 0) + (value.services?.answers ? ANSWERS_CHARACTERS : 0);
+    return taken === 0 ? value : { ...value, error: clipText(value.error, limits.ERROR_TEXT_MAX - taken) };
+  },
   load: (value) => value,
 });
 

@@ -18,6 +18,7 @@ export const REASONS = {
   firstFailures: 'its first # tasks failed*',
   failures: '# points failed*',
   sharedFailure: 'its last # calls failed with the same error: *',
+  missingPaths: 'its first # answers lack *',
   sink: 'its sink has not confirmed it*',
   outputs: `it has ${OUTPUTS_PER_JOB_MAX} outputs that no Master has folded: retry what failed in front of them, or raise commitEvery`,
   allOutputs: `open jobs have used their share of ${OUTPUTS_TOTAL_MAX} outputs that no Master has folded: let one of them end`,
@@ -101,5 +102,6 @@ export function reasonText(reason: string): string {
       /^(\w+\. )?1 points failed( or were)?/,
       (_, state = '', or) => `${state}1 point failed${or ? ' or was' : ''}`,
     )
+    .replace(/^(\w+\. )?its first 1 answers lack/, '$1its first answer lacks')
     .replace(/^([\w. ]+ failed and 1) are uncertain/, '$1 is uncertain');
 }

@@ -43,7 +43,12 @@ export function finishIfComplete(job: Job, at: number): void {
   if (job.spec.awaits !== undefined) return;
   if (job.partitionTable !== null) return finishOrPausePartitions(job, job.partitionTable.view, at);
   if (job.isCancelling || job.taskCount > 0 || !job.isWorked || job.isAwaited) return;
-  finishRun(job, at);
+  if (!awaitsAcceptance(job)) finishRun(job, at);
+}
+
+/** Returns true if the job may finish only after a resume, because none of its answers has a path of its `result`. */
+export function awaitsAcceptance(job: Job): boolean {
+  return isPausedFor(job, 'missingPaths') && job.supports('missingPaths');
 }
 
 export function finishRun(job: Job, at: number): void {

@@ -9,7 +9,7 @@ import { isEndedByMaster } from '../model/early-end.ts';
 import { isPausedFor } from '../model/reasons.ts';
 import { countIn } from '../model/selection.ts';
 import { hasReachedPause } from '../model/trial.ts';
-import { checkTrial, continueTrial, finishIfComplete, startIfEmpty } from './completion.ts';
+import { awaitsAcceptance, checkTrial, continueTrial, finishIfComplete, startIfEmpty } from './completion.ts';
 import { skipPoints } from './remaining-points.ts';
 import { forgiveFailures } from './tolerance.ts';
 
@@ -81,6 +81,7 @@ export function skipFailedPoints(job: Job, range: Range | null, at: number): str
 
 function proceed(job: Job, at: number, keepsWaiting = false): void {
   const { state, startedAt } = job;
+  const mayFinish = job.partitionTable !== null || awaitsAcceptance(job);
   if (state === 'paused') {
     continueTrial(job, at);
     forgiveFailures(job);
@@ -89,6 +90,6 @@ function proceed(job: Job, at: number, keepsWaiting = false): void {
   }
   job.transition(startedAt === null ? 'pending' : 'running', null);
   startIfEmpty(job, at);
-  if (job.partitionTable !== null) finishIfComplete(job, at);
+  if (mayFinish) finishIfComplete(job, at);
   checkTrial(job);
 }

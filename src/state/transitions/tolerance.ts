@@ -69,11 +69,13 @@ export function pauseFor(job: Job, reason: string): void {
 
 /**
  * Replaces a pause reason that only counts failures with the cause that a task reports. A task commits its failures
- * first, so they may already have paused the job.
+ * first, so they may already have paused the job. Missing paths also replace other reasons, under which the job could
+ * finish.
  */
 export function explainPause(job: Job, reason: string): void {
   const isCounted = isPausedFor(job, 'failures', 'firstFailures');
-  if (isCounted && !hasCause(reason, 'sharedFailure')) job.forcePause(reason);
+  const mustHold = hasCause(reason, 'missingPaths') && job.supports('missingPaths') && !job.isPausedForStreak;
+  if (mustHold || (isCounted && !hasCause(reason, 'sharedFailure'))) job.forcePause(reason);
 }
 
 /**

@@ -83,6 +83,8 @@ export const REPLAY_RULES = {
   scheduledEditions: 14,
   /** A job that is done without success starts no waiting job, and is remembered as failed after its eviction. */
   unverifiedEnds: 14,
+  /** A job that is paused because its answers lack the paths of its `result` finishes only after a resume. */
+  missingPaths: 14,
 } as const;
 
 export type ReplayRule = keyof typeof REPLAY_RULES;

@@ -7,7 +7,7 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { FIRST_ANSWERS } from '../../../jobs/http/first-answers.ts';
+import { FIRST_ANSWERS } from '../../../src/base/services/services.ts';
 import { lastLine } from '../../run/calls.ts';
 import { polarisIn } from '../../run/in-process.ts';
 import { testDirectory } from '../../support/test-directory.ts';
@@ -77,10 +77,43 @@ test('a job pauses if its first answers have none of the paths, and a resume acc
   const words = ['http', '--input', 'in.csv', '--slots', '1', `${url}{row.n}`, 'result.score=data.scroe'];
   const paused = await run(words);
   expect(paused.exit).toBe(7);
-  // The next task may begin before the pause reaches it.
+  // The next task may begin before the recall reaches it.
   expect(calls).toBeLessThan(5 * FIRST_ANSWERS);
   expect(paused.stderr).toContain('answers lack "data.scroe" for "result.score" (data has the fields score)');
   expect([(await run(words)).exit, calls]).toEqual([0, 100]);
+});
+
+test.each([
+  [1, 1, 'its first answer lacks "scroe"'],
+  [3, 1, 'its first 3 answers lack "scroe"'],
+  [30, 8, 'answers lack "scroe"'],
+])('%i rows on %i slots pause for a misspelt path, and a resume accepts them', async (rows, slots, reason) => {
+  const { run, write } = folder();
+  let calls = 0;
+  const url = await serve((_, response) => response.end(`{"score":${++calls}}`));
+  write('in.csv', numbers(rows));
+  const words = ['http', '--input', 'in.csv', '--slots', `${slots}`, `${url}{row.n}`, 'result.score=scroe'];
+  const paused = await run(words);
+  expect([paused.exit, paused.stderr]).toEqual([7, expect.stringContaining(reason)]);
+  expect(paused.stderr).not.toContain('Verified');
+  expect([(await run(words)).exit, calls]).toEqual([0, rows]);
+});
+
+test.each([3, 40])('the command with the corrected path gives the answers of all %i rows', async (rows) => {
+  const { run, write } = folder();
+  const url = await serve((_, response) => response.end('{"score":7}'));
+  write('in.csv', numbers(rows));
+  const words = ['http', '--input', 'in.csv', `${url}{row.n}`];
+  expect((await run([...words, 'result.score=scroe'])).exit).toBe(7);
+  const { exit, stdout, stderr } = await run([...words, 'result.score=score']);
+  expect([exit, stdout], stderr).toEqual([0, numbers(rows).replace(/\d$/gm, '$&,7').replace('n', 'n,score')]);
+});
+
+test('answers whose path has the value null pause nothing', async () => {
+  const { run, write } = folder();
+  const url = await serve((_, response) => response.end('{"score":null}'));
+  write('in.csv', numbers(2 * FIRST_ANSWERS));
+  expect((await run(['http', '--input', 'in.csv', `${url}{row.n}`, 'result.a=score'])).exit).toBe(0);
 });
 
 test('a field that only some answers have pauses nothing', async () => {
