@@ -23,6 +23,8 @@ export const SINCE = {
   editions: 14,
   /** A job stores the fields that its Master has changed before the start. */
   preparedFields: 14,
+  /** Tasks count their first answers for the leader. Nodes of 0.7.0 neither get nor send the counts. */
+  answerCounts: 14,
 } as const;
 
 /**

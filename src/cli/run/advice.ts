@@ -59,6 +59,8 @@ function adviceFor(invocation: CliInvocation, job: JobJson): string {
     return `To go on, repeat ${sameCommand(invocation)} with a higher budget.`;
   if (trial !== undefined)
     return `To run the rest, repeat ${sameCommand(invocation)} without pauseAfter, or with a larger one.`;
+  if (isPausedFor(job, 'missingPaths'))
+    return 'Repeat the command with a corrected "result", or unchanged to accept these answers.';
   if (isPausedFor(job, 'doubt')) return 'Fix the code, and start over with --again.';
   const { memoryMb } = splitMemoryCommands(reason ?? '');
   if (memoryMb !== null)
