@@ -67,7 +67,11 @@ function namesOfChange({ work }: Invocation, { how }: Start, { kind, names = [] 
     case 'code':
     case 'objects':
       return ['the code'];
+    case 'variables':
+      return names;
     case 'script':
+    case 'row-files':
+    case 'lost-files':
     case 'opened-files':
       return fileNames(names);
     // Such a file may be an output. The record of sources has those that are not.

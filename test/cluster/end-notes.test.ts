@@ -77,8 +77,8 @@ test('job wait, job result, the webhook and onComplete name a doubt', async () =
   const second = await client.submit(job);
 
   const named = async (...words: readonly string[]): Promise<number> => {
-    const { code, stdout, stderr } = await polarisIn(dir, ['job', ...words, '--url', url]);
-    expect(code).not.toBe(0);
+    const { exit, stdout, stderr } = await polarisIn(dir, ['job', ...words, '--url', url]);
+    expect(exit).toBeGreaterThan(0);
     expect(stdout).not.toContain(DOUBT);
     return stderr.split(`Not verified: ${DOUBT}`).length - 1;
   };

@@ -34,7 +34,7 @@ async function statusOf(id: string, query = ''): Promise<readonly [number, strin
 async function exitsOf(id: string): Promise<readonly number[]> {
   const { url, namespace } = current();
   const run = (verb: string) => polarisIn(testDirectory(), ['job', verb, id, '--url', url, '--namespace', namespace]);
-  return [(await run('wait')).code, (await run('verify')).code, (await run('result')).code];
+  return [(await run('wait')).exit, (await run('verify')).exit, (await run('result')).exit];
 }
 
 test('a job without a flaw succeeds everywhere', async () => {

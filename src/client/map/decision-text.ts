@@ -50,7 +50,7 @@ export function startOverNotice({ reason }: StartOver<KnownJob>, isWanted: boole
     job: id,
     text: `starting over, since ${why}`,
   });
-  if (reason.kind === 'cancelled') return notice(`job ${id} was cancelled; amend: true would have kept its answers`);
+  if (reason.kind === 'over') return null;
   if (reason.kind === 'changed' && !isUnrelated) {
     const advice =
       reason.change.kind === 'delivery' || reason.change.kind === 'fields' || (isLatest && state === 'running')

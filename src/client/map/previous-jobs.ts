@@ -84,7 +84,7 @@ export function factsUnderName(call: MapCall, newest: JobJson | null, rows: stri
 
 function factsWithoutJobs({ options: { again = false, amend = false, reuse = false } }: MapCall): Facts<KnownJob> {
   const flags = { again, amend, reuse, isNamed: false, canReuse: true };
-  return { frontEnd: 'client', ...flags, own: null, otherFields: [], otherRows: [] };
+  return { ...flags, own: null, otherFields: [], otherRows: [] };
 }
 
 async function lacksLatest(client: MapClient, call: MapCall): Promise<boolean> {

@@ -1,12 +1,10 @@
 /**
- * The input and the output of the planner. All are plain JSON, so that one table of cases checks it and its Python
- * port.
+ * The input and the output of the planner. All are plain JSON.
  */
 import type { RangeJson } from '../../protocol/api/jobs.ts';
 import type { ComparisonJson } from '../../protocol/api/reuse.ts';
 
 export interface Facts<Job extends PreviousJob = PreviousJob> {
-  readonly frontEnd: FrontEnd;
   readonly again: boolean;
   readonly amend: boolean;
   readonly reuse: boolean;
@@ -27,6 +25,8 @@ export interface Facts<Job extends PreviousJob = PreviousJob> {
   readonly otherRows: readonly Job[];
   /** `--id` names the only job that the command may have. */
   readonly hasFixedId?: boolean;
+  /** The command goes on from the end of its job, as `--catch-up` does, so that job is not over. */
+  readonly goesOn?: boolean;
   /** The database of a backfill may have a job that the front end does not know. */
   readonly hasDatabase?: boolean;
   /** The command needs the rows of its latest job, which was cleaned up or deleted. */
@@ -34,9 +34,6 @@ export interface Facts<Job extends PreviousJob = PreviousJob> {
   /** Another process runs the command over other rows in this folder, so its job cannot be read. */
   readonly concurrent?: { readonly hasEffects: boolean; readonly holder?: string };
 }
-
-/** `run` is `polaris run`, `map` is `polarisd.map`, and `client` is the method `map` of both clients. */
-export type FrontEnd = 'run' | 'map' | 'client';
 
 export interface PreviousJob {
   readonly id: string;
@@ -47,8 +44,10 @@ export interface PreviousJob {
   readonly done: number;
   readonly failed: number;
   readonly uncertain: number;
-  /** The job still runs, but has no row left. A caller may already have read all its answers. */
-  readonly isEnding?: boolean;
+  /** The job has succeeded, and its command or script has delivered the result (unread-result.ts). */
+  readonly isOver: boolean;
+  /** The job is running, and another caller may be waiting for it, so it must not be paused. */
+  readonly isBusy?: boolean;
   /** The rows of its named run that the job keeps although its input lacks them. */
   readonly absentRows?: number;
   readonly isAtLeastOnce: boolean;
@@ -104,6 +103,12 @@ export type ChangeKind =
   | 'script'
   /** Other files that the command line of a local program names. */
   | 'argument-files'
+  /** Files that done rows name. */
+  | 'row-files'
+  /** Environment variables that the code names, or the settings of a client that it uses. */
+  | 'variables'
+  /** Files that done rows have written or name in their answers, and that are emptied, gone or overwritten. */
+  | 'lost-files'
   /** An exported function of bash. */
   | 'shell-function'
   /** The command has `--files`, and the job has no digests of its files. */
@@ -143,14 +148,14 @@ export interface StartOver<Job> {
   readonly action: 'start-over';
   readonly reason:
     | { readonly kind: 'first-run' | 'again' | 'concurrent' | 'no-shared-rows' }
-    | { readonly kind: 'cancelled' | 'other-rows'; readonly job: Job }
+    | { readonly kind: 'over' | 'other-rows'; readonly job: Job }
     | Changed<Job>;
   readonly repeated?: Repetition<Job> | undefined;
 }
 
 export type Refusal<Job> =
   | { readonly kind: 'concurrent' | 'removed' | 'nothing-to-amend' }
-  | { readonly kind: 'deleted' | 'running' | 'respelled' | 'not-reusable'; readonly job: Job }
+  | { readonly kind: 'over' | 'cancelled' | 'deleted' | 'running' | 'respelled' | 'not-reusable'; readonly job: Job }
   | ({ readonly kind: 'repeats-effects'; readonly reused: Job | undefined } & Repetition<Job>)
   | ({ readonly kind: 'unfinished' } & Repetition<Job>)
   | Changed<Job>;

@@ -1,71 +1,49 @@
 /**
- * The planner decides what a command does that may have run before. It is a pure function of the facts, and the first
- * rule that applies wins. test/client/rerun/cases.ts is its table, in the same order, and polarisd/_rerun/planner.py is
- * its Python port.
+ * The planner decides what a command does that may have run before, for all front ends. It is a pure function of the
+ * facts, and the first rule that applies wins. test/client/rerun/cases.ts is its table, in the same order.
+ *
+ * A run that has ended well is over, and the same command runs anew. An unfinished run continues only if nothing has
+ * changed. A command that would repeat known effects or mix answers is refused.
  *
  * Invariants:
  * - A row that is done under a name runs again only with `again`.
- * - With `amend`, a change never discards a done row.
+ * - With `amend`, a change never discards a done row of a run that is not over.
  * - Every decision to start over has a reason.
  */
 import { unreachable } from '../../base/assert.ts';
-import type { Change, Changed, Comparison, Decision, Facts, FrontEnd, PreviousJob, Repetition } from './facts.ts';
+import type { Change, Changed, Comparison, Decision, Facts, PreviousJob, Repetition } from './facts.ts';
 import { sharedPoints } from './ranges.ts';
-
-/** The front ends have these documented differences. None applies to a named run. */
-interface Conventions {
-  /** `again` continues a job in these states, since another caller may be waiting for it. */
-  readonly againJoins: readonly PreviousJob['state'][];
-  /** If true, a cancelled job starts over, unless `reuse` takes its rows. If false, its partial result is printed. */
-  readonly restartsCancelled: boolean;
-  /** If true, changed code restarts an unfinished job, unless that repeats effects. If false, the user chooses. */
-  readonly restartsUnfinished: boolean;
-  /** Changed code starts a finished job over, even if that repeats effects. */
-  readonly restartsEffects: boolean;
-  /** A running job is paused to take over its rows. */
-  readonly pausesRunning: boolean;
-  /**
-   * If true, `amend` may stay in a script permanently. It then requires no previous job, and does not reuse a finished
-   * job for different rows.
-   */
-  readonly isAmendStanding: boolean;
-}
-
-const OF_MAPS = { restartsCancelled: true, restartsUnfinished: true, pausesRunning: false, isAmendStanding: true };
-const CONVENTIONS: { readonly [frontEnd in FrontEnd]: Conventions } = {
-  run: {
-    againJoins: [],
-    restartsCancelled: false,
-    restartsUnfinished: false,
-    restartsEffects: false,
-    pausesRunning: true,
-    isAmendStanding: false,
-  },
-  map: { ...OF_MAPS, againJoins: ['running'], restartsEffects: false },
-  client: { ...OF_MAPS, againJoins: ['running', 'paused'], restartsEffects: true },
-};
 
 type Compared<Job> = Job & { readonly comparison: Comparison };
 
 export function plan<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> {
   const { own, otherRows } = facts;
-  if (facts.again && !isJoined(facts)) return { action: 'start-over', reason: { kind: 'again' } };
+  if (facts.again) return planAgain(facts);
   if (facts.isNamed) return planNamed(facts);
   if (facts.isLatestRemoved) return { action: 'refuse', reason: { kind: 'removed' } };
   // With `reuse`, the last job of the command counts, even if an older one had exactly these rows.
-  const isSuperseded = wantsRows(facts) && (otherRows[0]?.isLatest || facts.concurrent !== undefined);
+  const isSuperseded = (facts.reuse || own?.isHandedOver) && (otherRows[0]?.isLatest || facts.concurrent !== undefined);
   if (own !== null && !isSuperseded) return withLaterJobs(facts, planSameRows(facts, own));
   return planOtherFields(facts) ?? planOtherRows(facts);
 }
 
-function isJoined({ own, isNamed, frontEnd }: Facts): boolean {
-  if (isNamed || own === null || own.isEnding) return false;
-  return own.changes.length === 0 && CONVENTIONS[frontEnd].againJoins.includes(own.state);
+/** A running job with effects may be that of another caller, or of this one before a crash. */
+function planAgain<Job extends PreviousJob>({ own }: Facts<Job>): Decision<Job> {
+  if (own?.state === 'running' && own.hasEffects) return { action: 'refuse', reason: { kind: 'running', job: own } };
+  return { action: 'start-over', reason: { kind: 'again' } };
 }
 
-/** Whether the command takes over done rows however the input has changed. */
-function wantsRows({ reuse, own }: Facts): boolean {
-  return reuse || own?.isHandedOver === true;
+/** Whether the user has asked for the answers of a run that has ended well. */
+export function keepsAnswers(facts: Pick<Facts, 'isNamed' | 'reuse' | 'hasFixedId' | 'goesOn'>): boolean {
+  return facts.isNamed || facts.reuse || facts.hasFixedId === true || facts.goesOn === true;
+}
+
+/**
+ * Whether the command takes over done rows however the input has changed. The input of a job that a repair has
+ * continued belongs to that run, until the run is over.
+ */
+function wantsRows({ reuse, own, otherRows: [latest] }: Facts): boolean {
+  return reuse || (own?.isHandedOver === true && (latest?.isOver !== true || latest.hasEffects));
 }
 
 /** Plans a named run. Only its newest job matters: it has all the run's rows, and earlier changes were accepted. */
@@ -92,17 +70,19 @@ function isUnbegun({ state, done, absentRows = 0, hasEffects }: PreviousJob): bo
 }
 
 function planSameRows<Job extends PreviousJob>(facts: Facts<Job>, job: Job): Decision<Job> {
-  const { amend, reuse, canReuse, frontEnd } = facts;
-  const { restartsCancelled } = CONVENTIONS[frontEnd];
-  if (job.state === 'deleted') return { action: 'refuse', reason: { kind: 'deleted', job } };
-  const isCancelled = job.state === 'cancelled';
-  const isRevived = isCancelled && canReuse && (amend || (reuse && restartsCancelled));
-  if (isCancelled && !isRevived && restartsCancelled) {
-    return { action: 'start-over', reason: { kind: 'cancelled', job } };
+  if (job.isOver && !keepsAnswers(facts)) {
+    return job.hasEffects
+      ? { action: 'refuse', reason: { kind: 'over', job } }
+      : { action: 'start-over', reason: { kind: 'over', job } };
   }
+  if (job.state === 'deleted') return { action: 'refuse', reason: { kind: 'deleted', job } };
   const conflict = conflictOf(facts, job);
   if (conflict !== null) return conflict;
-  if (isRevived) return { action: 'reuse', reason: { kind: 'requested', job } };
+  if (job.state === 'cancelled') {
+    return facts.canReuse && (facts.amend || facts.reuse)
+      ? { action: 'reuse', reason: { kind: 'requested', job } }
+      : { action: 'refuse', reason: { kind: 'cancelled', job } };
+  }
   return { action: hasWorkLeft(job) ? 'continue' : 'print', reason: { kind: 'same-rows', job } };
 }
 
@@ -129,7 +109,7 @@ function planOtherFields<Job extends PreviousJob>(facts: Facts<Job>): Decision<J
 }
 
 function planOtherRows<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> {
-  const { amend, concurrent, frontEnd } = facts;
+  const { amend, concurrent } = facts;
   if (concurrent !== undefined) {
     return { action: facts.reuse || concurrent.hasEffects ? 'refuse' : 'start-over', reason: { kind: 'concurrent' } };
   }
@@ -143,14 +123,13 @@ function planOtherRows<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job
   if (uncompared.length > 0) return { action: 'compare', jobs: uncompared };
 
   const compared = jobs.filter(isCompared);
-  const isOutOfReach = (job: Job): boolean => job.state === 'running' && !CONVENTIONS[frontEnd].pausesRunning;
   const running = compared.find(
-    (job) => isOutOfReach(job) && (wantsRows(facts) || job.comparison.isRepair) && touchedRows(job) > 0,
+    (job) => job.isBusy && (wantsRows(facts) || job.comparison.isRepair) && touchedRows(job) > 0,
   );
   if (running !== undefined) return { action: 'refuse', reason: { kind: 'running', job: running } };
   return planCompared(
     facts,
-    compared.filter((job) => !isOutOfReach(job)),
+    compared.filter((job) => !job.isBusy),
   );
 }
 
@@ -241,13 +220,11 @@ function isSpotCheckOf(job: Compared<PreviousJob>): boolean {
 /** Plans a run that reuses no rows. The reason names the job that the user may have expected to continue. */
 function planAllRows<Job extends PreviousJob>(facts: Facts<Job>, jobs: readonly Compared<Job>[]): Decision<Job> {
   const repeated = mostRepeated(undefined, jobs);
-  // Refuse `amend` here: the user believes that rows are done, and may be in the wrong folder.
-  if (facts.amend && !facts.hasDatabase && !CONVENTIONS[facts.frontEnd].isAmendStanding) {
-    const isBlocked = repeated !== undefined && !facts.canReuse;
-    return {
-      action: 'refuse',
-      reason: isBlocked ? { kind: 'not-reusable', job: repeated.job } : { kind: 'nothing-to-amend' },
-    };
+  if (facts.amend && !facts.hasDatabase) {
+    const isAtStake = repeated !== undefined && (!repeated.job.isOver || repeated.job.hasEffects);
+    if (isAtStake && !facts.canReuse) return { action: 'refuse', reason: { kind: 'not-reusable', job: repeated.job } };
+    // The user believes that rows are done, and may be in the wrong folder. A script's next list has earlier ones.
+    if (isAtStake || facts.otherRows.length === 0) return { action: 'refuse', reason: { kind: 'nothing-to-amend' } };
   }
   const [similar] = facts.otherFields;
   if (similar !== undefined) {
@@ -290,30 +267,32 @@ function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
   if (kind === 'fixed-fields') return 'refuse';
   if (facts.amend && changesCodeAndTables(job)) return 'refuse';
   if (facts.amend) return 'keep';
-  const isDisposable = !isUnfinished(job) && !job.hasEffects && !facts.hasFixedId;
   switch (kind) {
     case 'refused-token':
       return 'keep';
     case 'fields':
     case 'token':
       return job.hasEffects ? 'refuse' : 'start-over';
-    case 'tables':
+    // A job has its code and its Master's data from its start, so only a new job can have others.
     case 'code':
+    case 'tables':
+    case 'planned-input':
+      return mayRestart(facts, job) ? 'start-over' : 'refuse';
+    // The remaining rows read these again, so they matter only to the rows that are done.
     case 'opened-files':
-      return mayRestart({ ...facts, reuse: wantsRows(facts) }, job) ? 'start-over' : 'refuse';
-    // A program rereads these files for each row, so editing them has always been the way to repair it.
     case 'script':
     case 'argument-files':
+    case 'row-files':
+    case 'shell-function':
+    case 'variables':
+    case 'lost-files':
+      if (job.done === 0) return 'keep';
+      return mayRestart(facts, job) ? 'start-over' : 'refuse';
     case 'file-digests':
       if (!facts.reuse) return 'keep';
       return job.hasEffects || (isUnfinished(job) && job.done > 0) ? 'refuse' : 'start-over';
-    // An exported function and a planned dataset count as part of the command line, so changing one after the job
-    // finished makes a new command.
-    case 'shell-function':
-    case 'planned-input':
-      return isDisposable ? 'start-over' : 'keep';
     case 'mixed-versions':
-      return isDisposable && facts.reuse ? 'start-over' : 'keep';
+      return !isUnfinished(job) && !job.hasEffects && !facts.hasFixedId && facts.reuse ? 'start-over' : 'keep';
     // Giving up a job that was set aside would repeat all its rows, and the user has interrupted just that.
     case 'newer-answers':
       if (!job.isAside && !job.hasEffects) return 'start-over';
@@ -326,13 +305,11 @@ function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
   }
 }
 
-/** Whether changed code runs all rows without asking, as it would in a script. */
-export function mayRestart(facts: Pick<Facts, 'frontEnd' | 'reuse' | 'hasFixedId'>, job: PreviousJob): boolean {
-  const { restartsUnfinished, restartsEffects } = CONVENTIONS[facts.frontEnd];
-  if (facts.hasFixedId) return false;
-  if (restartsUnfinished && (job.isAtLeastOnce || touchedRows(job) === 0)) return true;
-  if (!job.isAtLeastOnce) return restartsEffects && !isUnfinished(job) && !facts.reuse;
-  return job.state === 'done' || job.state === 'cancelled' || (job.done === 0 && job.state !== 'running');
+/** Whether a change runs all rows without asking. That must neither repeat a known effect nor discard unfinished work. */
+export function mayRestart(facts: Pick<Facts, 'hasFixedId'>, job: PreviousJob): boolean {
+  if (facts.hasFixedId || !job.isAtLeastOnce) return false;
+  if (job.done === 0) return job.state !== 'running';
+  return !job.hasEffects && (job.state === 'done' || job.state === 'cancelled');
 }
 
 /** Refuses rows that match only loosely: only the user knows whether `007` and `7` are the same customer. */
@@ -344,13 +321,13 @@ function respelling<Job extends PreviousJob>({ amend }: Facts, job: Job): Decisi
  * Whether a comparison with the job can change the decision, or the count of repeated rows that `polaris run` reports.
  */
 function mayMatter(facts: Facts, job: PreviousJob): boolean {
-  const { pausesRunning, isAmendStanding } = CONVENTIONS[facts.frontEnd];
-  if (job.state === 'running' && !pausesRunning) return job.hasEffects;
+  if (job.isBusy) return job.hasEffects;
   if (isUnfinished(job) || isWanted(facts, job)) return true;
   // Any job may have overtaken one that is set aside.
   if (facts.otherRows.some(({ isAside }) => isAside)) return true;
-  if (!isAmendStanding && job.uncertain > 0) return true;
-  return !isAmendStanding && job.done > 0 && (job.hasEffects || facts.reuse || conflictOf(facts, job) === null);
+  // The rows of a run that is over run anew unasked, unless they have effects.
+  const isKept = !job.isOver && conflictOf(facts, job) === null;
+  return job.done > 0 && (job.hasEffects || facts.reuse || isKept);
 }
 
 /** Returns the job that has done most of the rows, if the command asks for them. */
@@ -358,8 +335,7 @@ function bestSource<Job extends Compared<PreviousJob>>(facts: Facts, jobs: reado
   if (!wantsRows(facts) && !(facts.amend && facts.canReuse)) return undefined;
   // An unfinished job gives up the rows that it has left, so the input must be a later version of its list.
   const isSameList = (job: Job): boolean => !isUnfinished(job) || job.comparison.done >= job.done / 2;
-  const takesFinished = wantsRows(facts) || !CONVENTIONS[facts.frontEnd].isAmendStanding;
-  const offered = jobs.filter((job) => takesFinished || isUnfinished(job));
+  const offered = jobs.filter((job) => wantsRows(facts) || !job.isOver || job.hasEffects);
   const usable = offered.filter(
     (job) => isWanted(facts, job) || job.comparison.isRepair || (sharesRows(job) && (job.isLatest || isSameList(job))),
   );

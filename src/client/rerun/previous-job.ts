@@ -8,6 +8,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects } from '../../protocol/api/reuse.ts';
 import { type CodeIdentity, hasFingerprint } from '../code/fingerprint.ts';
 import type { Change, PreviousJob } from './facts.ts';
+import { isOver } from './unread-result.ts';
 
 /** A previous job with its full JSON, which the front end needs to execute and explain a decision. */
 export interface KnownJob extends PreviousJob {
@@ -26,7 +27,7 @@ export function knownJob(json: JobJson, changes: readonly Change[], isLocal = fa
     // A job that its Master has ended has nothing to retry.
     failed: json.endedEarly === undefined ? failuresToRetry(json) : 0,
     uncertain: progress.uncertain,
-    isEnding: json.state === 'running' && progress.leased + progress.pending === 0,
+    isOver: isOver(json),
     absentRows: json.named?.absentRows ?? 0,
     isAtLeastOnce: options.delivery === 'at-least-once',
     hasEffects: hasEffects(json),

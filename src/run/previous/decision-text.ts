@@ -28,6 +28,16 @@ export function refusalError(reason: Refusal<RunJob>, facts: Facts<RunJob>, requ
       return facts.otherFields.some((job) => job === reason.job)
         ? nothingRan(similarText(reason.job, request), similarAdvice(reason, request))
         : nothingRan(conflictText(reason, request), conflictAdvice(reason));
+    case 'over':
+      return nothingRan(
+        `job ${reason.job.id} has finished this work, and running it again would repeat its effects`,
+        'Add --again to repeat them, or --run-name NAME to skip the finished work from now on',
+      );
+    case 'cancelled':
+      return nothingRan(
+        `${progressClause(reason.job.json)} was cancelled`,
+        facts.canReuse ? 'Add --amend to finish it, or --again to run all rows' : 'Add --again to run all rows',
+      );
     case 'concurrent':
       return new PolarisError(
         'ALREADY_RUNNING',
@@ -99,8 +109,8 @@ export function newJobText(
       return facts.reuse ? 'no earlier job of this command is known, so all rows run' : null;
     case 'concurrent':
       return `the input has changed, so this is a new job over all rows, beside ${facts.concurrent?.holder}`;
-    case 'cancelled':
-      return `job ${reason.job.id} was cancelled, so all rows run`;
+    case 'over':
+      return null;
     case 'no-shared-rows':
       return repetition ?? 'no earlier job of this command has these rows, so all rows run';
     case 'other-rows':
@@ -200,6 +210,12 @@ export function changeText({ kind, names = [] }: Change): string {
       return `${files} has changed`;
     case 'argument-files':
       return `${files}, which the command names, has changed`;
+    case 'row-files':
+      return `${files}, which a done row names, has changed`;
+    case 'variables':
+      return `done rows had another value of ${fields}`;
+    case 'lost-files':
+      return `what done rows wrote to ${files} is gone`;
     case 'shell-function':
       return 'an exported function has changed';
     case 'file-digests':

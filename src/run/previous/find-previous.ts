@@ -63,7 +63,6 @@ export function factsOf(
   own: RunJob | null,
 ): Facts<RunJob> {
   return {
-    frontEnd: 'run',
     again: isAgain,
     amend: isAmend,
     reuse: isReuse,

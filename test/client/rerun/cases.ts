@@ -4,30 +4,24 @@
  * An outcome is the action, the reason, the id of the job that the reason names unless that is `a`, and the rows that
  * are repeated.
  */
-import type {
-  ChangeKind,
-  Comparison,
-  Decision,
-  Facts,
-  FrontEnd,
-  PreviousJob,
-} from '../../../src/client/rerun/facts.ts';
+import type { ChangeKind, Comparison, Decision, Facts, PreviousJob } from '../../../src/client/rerun/facts.ts';
 
 type Part = Partial<PreviousJob>;
-/** One outcome for all front ends, or one for each that can meet the case. */
-type Expected = string | { readonly [frontEnd in FrontEnd]?: string };
-type Row = readonly [title: string, facts: Partial<Facts>, expected: Expected];
+type Row = readonly [title: string, facts: Partial<Facts>, outcome: string];
 
 /** A job of six rows, of which one has failed. */
 function job(...parts: Part[]): PreviousJob {
   const progress = { state: 'failed', done: 5, failed: 1, uncertain: 0 };
-  const traits = { isAtLeastOnce: true, hasEffects: false, isHandedOver: false, changes: [] };
+  const traits = { isAtLeastOnce: true, hasEffects: false, isHandedOver: false, isOver: false, changes: [] };
   return Object.assign({ id: 'a', createdAt: '2026-01-01' }, progress, traits, ...parts);
 }
 
-const finished: Part = { state: 'done', done: 6, failed: 0 };
+/** All rows are done, but the command has not delivered the result. */
+const unread: Part = { state: 'done', done: 6, failed: 0 };
+const finished: Part = { ...unread, isOver: true };
 const paused: Part = { state: 'paused', failed: 0 };
 const running: Part = { state: 'running', failed: 0 };
+const busy: Part = { ...running, isBusy: true };
 const cancelled: Part = { state: 'cancelled' };
 const allFailed: Part = { done: 0, failed: 6 };
 const atMostOnce: Part = { isAtLeastOnce: false, hasEffects: true };
@@ -51,15 +45,14 @@ const files = (...jobs: Part[][]) => ({ otherRows: jobs.map((parts) => job(...pa
 const aside = (parts: Part[], ...ofLatest: Part[]) =>
   files([later, finished, { isLatest: true }, shares(0, 0), ...ofLatest], [{ isAside: true }, ...parts]);
 const [again, amend, reuse, isNamed] = [true, true, true, true];
-const byKind = (run: string, maps: string): Expected => ({ run, map: maps, client: maps });
 
 // biome-ignore format: one case per line
 const TABLE: readonly Row[] = [
   ['a first command', {}, 'start-over first-run'],
   ['again', { again, ...own(finished) }, 'start-over again'],
-  ['again, a running job', { again, ...own(running) }, byKind('start-over again', 'continue same-rows')],
-  ['again, a running job without a row left', { again, ...own(finished, running, { isEnding: true }) }, 'start-over again'],
-  ['again, a paused job', { again, ...own(paused) }, { run: 'start-over again', map: 'start-over again', client: 'continue same-rows' }],
+  ['again, a running job', { again, ...own(running) }, 'start-over again'],
+  ['again, a running job with effects', { again, ...own(running, posts) }, 'refuse running'],
+  ['again, a paused job with effects', { again, ...own(paused, posts) }, 'start-over again'],
   ['again, a running job with other code', { again, ...own(running, code) }, 'start-over again'],
 
   ['a new name', { isNamed, amend }, 'start-over first-run'],
@@ -71,12 +64,12 @@ const TABLE: readonly Row[] = [
   ['a name, changed code, amend', { isNamed, amend, ...own(code) }, 'reuse named'],
   ['a name, finished, changed code, amend', { isNamed, amend, ...own(finished, code) }, 'reuse named'],
   ['a name, running, changed code, amend', { isNamed, amend, ...own(running, code) }, 'refuse running'],
-  ['a name, a range, changed code, amend', { isNamed, amend, canReuse: false, ...own(code) }, { run: 'continue same-rows' }],
+  ['a name, a range, changed code, amend', { isNamed, amend, canReuse: false, ...own(code) }, 'continue same-rows'],
   ['a name, changed code, no row done', { isNamed, ...own(allFailed, code) }, 'start-over changed'],
   ['a name, changed code, no row done by the last job', { isNamed, ...own(allFailed, code, { absentRows: 5 }) }, 'refuse changed'],
-  ['a name, a replaced planned dataset', { isNamed, canReuse: false, ...own(finished, changed('planned-input')) }, { run: 'print same-rows' }],
-  ['a name, an edited script', { isNamed, ...own(changed('script')) }, { run: 'refuse changed' }],
-  ['a name, a token for one that was refused', { isNamed, ...own(changed('refused-token')) }, { run: 'reuse named' }],
+  ['a name, a replaced planned dataset', { isNamed, canReuse: false, ...own(finished, changed('planned-input')) }, 'print same-rows'],
+  ['a name, an edited script', { isNamed, ...own(changed('script')) }, 'refuse changed'],
+  ['a name, a token for one that was refused', { isNamed, ...own(changed('refused-token')) }, 'reuse named'],
   ['a name, another delivery, amend', { isNamed, amend, ...own(changed('delivery')) }, 'refuse changed'],
   ['a name, other rows', { isNamed, ...latest(finished) }, 'reuse named'],
   ['a name, other rows, a deleted job', { isNamed, ...latest({ state: 'deleted' }) }, 'refuse deleted'],
@@ -84,92 +77,108 @@ const TABLE: readonly Row[] = [
   ['a name, other rows, changed code', { isNamed, ...latest(finished, code) }, 'refuse changed'],
   ['a name, other rows, changed code, amend', { isNamed, amend, ...latest(finished, code) }, 'reuse named'],
   ['a name, other rows, effects', { isNamed, ...latest(atMostOnce) }, 'reuse named'],
-  ['a name, rows that cannot move', { isNamed, canReuse: false, ...latest() }, { run: 'compare a' }],
-  ['a name, rows that cannot move, a repair', { isNamed, canReuse: false, ...latest(repaired) }, { run: 'reuse repair' }],
-  ['a name, another range', { isNamed, canReuse: false, ...latest(finished, { comparison: null }) }, { run: 'refuse not-reusable' }],
-  ['a name, another range, no point done', { isNamed, canReuse: false, ...latest(allFailed) }, { run: 'start-over other-rows' }],
+  ['a name, rows that cannot move', { isNamed, canReuse: false, ...latest() }, 'compare a'],
+  ['a name, rows that cannot move, a repair', { isNamed, canReuse: false, ...latest(repaired) }, 'reuse repair'],
+  ['a name, another range', { isNamed, canReuse: false, ...latest(finished, { comparison: null }) }, 'refuse not-reusable'],
+  ['a name, another range, no point done', { isNamed, canReuse: false, ...latest(allFailed) }, 'start-over other-rows'],
 
-  ['reuse, the last job was cleaned up', { reuse, isLatestRemoved: true }, { run: 'refuse removed' }],
+  ['reuse, the last job was cleaned up', { reuse, isLatestRemoved: true }, 'refuse removed'],
   ['reuse, the rows of an older job', { reuse, ...own(finished), ...latest(later, finished) }, 'reuse requested b'],
-  ['the rows before a repair', { ...own(cancelled, { isHandedOver: true }), ...latest(later, finished) }, 'reuse requested b'],
+  ['the rows before a repair', { ...own(cancelled, { isHandedOver: true }), ...latest(later, unread) }, 'reuse requested b'],
+  ['the rows before a repair that is over', { ...own(cancelled, { isHandedOver: true }), ...latest(later, finished) }, 'start-over other-rows b'],
 
-  ['finished', own(finished), 'print same-rows'],
+  ['over', own(finished), 'start-over over'],
+  ['over, amend', { amend, ...own(finished) }, 'start-over over'],
+  ['over, effects', own(finished, posts), 'refuse over'],
+  ['over, evicted', own(finished, { state: 'deleted' }), 'start-over over'],
+  ['over, reuse', { reuse, ...own(finished) }, 'print same-rows'],
+  ['over, an id', { hasFixedId: true, ...own(finished, posts) }, 'print same-rows'],
+  ['over, catch-up', { goesOn: true, ...own(finished, posts) }, 'print same-rows'],
+  ['a result that was not delivered', own(unread, posts), 'print same-rows'],
   ['a failed row', own(), 'continue same-rows'],
   ['stopped', own(paused), 'continue same-rows'],
-  ['only an uncertain row is left', own(finished, atMostOnce, { done: 5, uncertain: 1 }), 'print same-rows'],
-  ['deleted', own({ state: 'deleted' }), { run: 'refuse deleted' }],
-  ['cancelled', own(cancelled), byKind('print same-rows', 'start-over cancelled')],
-  ['cancelled, reuse', { reuse, ...own(cancelled) }, byKind('print same-rows', 'reuse requested')],
+  ['only an uncertain row is left', own(unread, atMostOnce, { done: 5, uncertain: 1 }), 'print same-rows'],
+  ['deleted', own({ state: 'deleted' }), 'refuse deleted'],
+  ['cancelled', own(cancelled), 'refuse cancelled'],
+  ['cancelled, changed code', own(cancelled, code), 'start-over changed'],
+  ['cancelled, reuse', { reuse, ...own(cancelled) }, 'reuse requested'],
   ['cancelled, amend', { amend, ...own(cancelled) }, 'reuse requested'],
 
-  ['another delivery, amend', { amend, ...own(changed('delivery')) }, { run: 'refuse changed' }],
-  ['another delivery, finished', own(finished, changed('delivery')), { run: 'print same-rows' }],
-  ['changed code', own(code), byKind('refuse changed', 'start-over changed')],
+  ['another delivery, amend', { amend, ...own(changed('delivery')) }, 'refuse changed'],
+  ['another delivery, not delivered', own(unread, changed('delivery')), 'print same-rows'],
+  ['changed code', own(code), 'refuse changed'],
   ['changed code, amend', { amend, ...own(code) }, 'continue same-rows'],
-  ['changed code, finished', own(finished, code), 'start-over changed'],
-  ['changed code, finished, amend', { amend, ...own(finished, code) }, 'print same-rows'],
-  ['changed code, finished, an id', { hasFixedId: true, ...own(finished, code) }, { run: 'refuse changed' }],
+  ['changed code, not delivered', own(unread, code), 'start-over changed'],
+  ['changed code, not delivered, amend', { amend, ...own(unread, code) }, 'print same-rows'],
+  ['changed code, finished, an id', { hasFixedId: true, ...own(finished, code) }, 'refuse changed'],
   ['changed code, no row done', own(allFailed, code), 'start-over changed'],
-  ['changed code, no row done yet', own(running, { done: 0 }, code), byKind('refuse changed', 'start-over changed')],
+  ['changed code, no row done yet', own(running, { done: 0 }, code), 'refuse changed'],
   ['changed code, at-most-once', own(atMostOnce, code), 'refuse changed'],
-  ['changed code, at-most-once, no row done', own(allFailed, atMostOnce, code), byKind('refuse changed', 'start-over changed')],
-  ['changed code, at-most-once, finished', own(finished, atMostOnce, code), { run: 'refuse changed', map: 'refuse changed', client: 'start-over changed' }],
+  ['changed code, at-most-once, no row done', own(allFailed, atMostOnce, code), 'refuse changed'],
+  ['changed code, at-most-once, finished', own(finished, atMostOnce, code), 'refuse over'],
   ['changed code, at-most-once, finished, reuse', { reuse, ...own(finished, atMostOnce, code) }, 'refuse changed'],
   ['the code before an amend, at-most-once', { ...own(atMostOnce, { isHandedOver: true }), ...latest(later, finished, atMostOnce, code, shares(0, 6)) }, 'refuse changed b'],
-  ['a changed model', own(changed('opened-files')), { run: 'refuse changed', map: 'start-over changed' }],
-  ['an edited script', own(changed('script')), { run: 'continue same-rows' }],
-  ['an edited script, reuse', { reuse, ...own(changed('script')) }, { run: 'refuse changed' }],
-  ['an edited script, finished, reuse', { reuse, ...own(finished, changed('script')) }, { run: 'start-over changed' }],
-  ['an edited shell function', own(changed('shell-function')), { run: 'continue same-rows' }],
-  ['an edited shell function, finished', own(finished, changed('shell-function')), { run: 'start-over changed' }],
-  ['a replaced planned dataset', own(changed('planned-input')), { run: 'continue same-rows' }],
-  ['a replaced planned dataset, finished', own(finished, changed('planned-input')), { run: 'start-over changed' }],
-  ['a replaced planned dataset, finished, effects', own(finished, atMostOnce, changed('planned-input')), { run: 'print same-rows' }],
-  ['a script that dash has misread', own(finished, changed('shell')), { run: 'refuse changed' }],
-  ['objects that may have changed', own(paused, changed('objects')), { map: 'refuse changed' }],
+  ['a changed model', own(changed('opened-files')), 'refuse changed'],
+  ['an edited script', own(changed('script')), 'refuse changed'],
+  ['an edited script, no row done', own(allFailed, changed('script')), 'continue same-rows'],
+  ['an edited script, amend', { amend, ...own(changed('script')) }, 'continue same-rows'],
+  ['an edited file of a done row', own(changed('row-files')), 'refuse changed'],
+  ['another variable', own(changed('variables')), 'refuse changed'],
+  ['a lost output', own(changed('lost-files')), 'refuse changed'],
+  ['an edited script, reuse', { reuse, ...own(changed('script')) }, 'refuse changed'],
+  ['an edited script, finished, reuse', { reuse, ...own(finished, changed('script')) }, 'start-over changed'],
+  ['an edited shell function', own(changed('shell-function')), 'refuse changed'],
+  ['a replaced planned dataset', own(changed('planned-input')), 'refuse changed'],
+  ['a replaced planned dataset, not delivered', own(unread, changed('planned-input')), 'start-over changed'],
+  ['a replaced planned dataset, not delivered, effects', own(unread, posts, changed('planned-input')), 'refuse changed'],
+  ['a script that dash has misread', own(unread, changed('shell')), 'refuse changed'],
+  ['objects that may have changed', own(paused, changed('objects')), 'refuse changed'],
 
-  ['other fields', similar(changed('fields')), { run: 'start-over changed' }],
-  ['other fields, effects', similar(posts, changed('fields')), { run: 'refuse changed' }],
-  ['other fields, amend', { amend, ...similar(posts, changed('fields')) }, { run: 'continue same-rows' }],
-  ['other columns of the result, amend', { amend, ...similar(changed('fixed-fields')) }, { run: 'refuse changed' }],
-  ['a map with another delivery', similar(changed('delivery')), { map: 'start-over changed', client: 'start-over changed' }],
-  ['a map with another delivery, amend', { amend, ...similar(changed('delivery')) }, { map: 'refuse changed', client: 'refuse changed' }],
-  ['a map with another delivery than at-most-once', similar(atMostOnce, changed('delivery')), { map: 'refuse changed', client: 'refuse changed' }],
-  ['another token, effects', similar(posts, changed('token')), { run: 'refuse changed' }],
-  ['another token, finished', similar(finished, posts, changed('token')), { run: 'start-over changed, repeats 6' }],
-  ['a token for one that was refused', similar(posts, changed('refused-token')), { run: 'continue same-rows' }],
+  ['other fields', similar(changed('fields')), 'start-over changed'],
+  ['other fields, effects', similar(posts, changed('fields')), 'refuse changed'],
+  ['other fields, amend', { amend, ...similar(posts, changed('fields')) }, 'continue same-rows'],
+  ['other columns of the result, amend', { amend, ...similar(changed('fixed-fields')) }, 'refuse changed'],
+  ['a map with another delivery', similar(changed('delivery')), 'start-over changed'],
+  ['a map with another delivery, amend', { amend, ...similar(changed('delivery')) }, 'refuse changed'],
+  ['a map with another delivery than at-most-once', similar(atMostOnce, changed('delivery')), 'refuse changed'],
+  ['another token, effects', similar(posts, changed('token')), 'refuse changed'],
+  ['another token, finished', similar(finished, posts, changed('token')), 'start-over changed, repeats 6'],
+  ['a token for one that was refused', similar(posts, changed('refused-token')), 'continue same-rows'],
 
-  ['other rows beside another process', { concurrent: { hasEffects: false } }, { run: 'start-over concurrent' }],
-  ['other rows beside another process, effects', { concurrent: { hasEffects: true } }, { run: 'refuse concurrent' }],
+  ['other rows beside another process', { concurrent: { hasEffects: false } }, 'start-over concurrent'],
+  ['other rows beside another process, effects', { concurrent: { hasEffects: true } }, 'refuse concurrent'],
   ['other rows, reuse', { reuse, ...latest(finished) }, 'reuse requested'],
   ['other rows, reuse, changed code', { reuse, ...latest(finished, code) }, 'start-over changed'],
   ['other rows, reuse, changed code, effects', { reuse, ...latest(finished, atMostOnce, code, shares(0, 5)) }, 'refuse changed'],
   ['other rows, reuse, changed code, effects, amend', { reuse, amend, ...latest(finished, atMostOnce, code, shares(0, 5)) }, 'reuse requested'],
   ['other rows, reuse, two versions', { reuse, ...latest(finished, changed('mixed-versions')) }, 'start-over changed'],
-  ['other rows, reuse, another token', { reuse, ...latest(finished, posts, shares(0, 5), changed('token')) }, { run: 'refuse changed' }],
+  ['other rows, reuse, another token', { reuse, ...latest(finished, posts, shares(0, 5), changed('token')) }, 'refuse changed'],
   ['other rows, unfinished', latest(), 'compare a'],
-  ['other rows, finished', latest(finished), byKind('compare a', 'start-over other-rows')],
+  ['other rows, finished', latest(finished), 'start-over other-rows'],
+  ['other rows, finished, effects', latest(finished, posts), 'compare a'],
   ['other rows that cannot be compared', latest({ comparison: null }), 'start-over other-rows'],
-  ['a repair of a running job', latest(running, repaired), byKind('reuse repair', 'start-over other-rows')],
-  ['a repair of a running job, effects', latest(running, atMostOnce, repaired), byKind('reuse repair', 'refuse running')],
+  ['a repair of a running job', latest(running, repaired), 'reuse repair'],
+  ['a repair of a job that another caller waits for', latest(busy, repaired), 'start-over other-rows'],
+  ['a repair of a job that another caller waits for, effects', latest(busy, atMostOnce, repaired), 'refuse running'],
   ['a repair', latest(repaired), 'reuse repair'],
-  ['a repair, changed code', latest(repaired, code), byKind('refuse changed', 'start-over changed, repeats 5')],
+  ['a repair, changed code', latest(repaired, code), 'refuse changed'],
   ['a repair, changed code, amend', { amend, ...latest(repaired, code) }, 'reuse repair'],
-  ['a repair in a spreadsheet', latest(posts, respelled), { run: 'refuse respelled' }],
-  ['a repair in a spreadsheet, amend', { amend, ...latest(posts, respelled) }, { run: 'reuse repair' }],
-  ['a repair of a row that another file has sent', files([posts, repaired], [later, finished, posts, shares(5, 6)]), { run: 'refuse repeats-effects b' }],
-  ['a repair of a row that another file has sent, amend', { amend, ...files([posts, repaired], [later, finished, posts, shares(5, 6)]) }, { run: 'reuse repair, repeats 1' }],
+  ['a repair in a spreadsheet', latest(posts, respelled), 'refuse respelled'],
+  ['a repair in a spreadsheet, amend', { amend, ...latest(posts, respelled) }, 'reuse repair'],
+  ['a repair of a row that another file has sent', files([posts, repaired], [later, finished, posts, shares(5, 6)]), 'refuse repeats-effects b'],
+  ['a repair of a row that another file has sent, amend', { amend, ...files([posts, repaired], [later, finished, posts, shares(5, 6)]) }, 'reuse repair, repeats 1'],
   ['more than a repair', latest(shares(0, 4)), 'start-over other-rows, repeats 4'],
   ['more than a repair, amend', { amend, ...latest(shares(0, 4)) }, 'reuse requested'],
-  ['more than a repair, amend, rows that know their place', { amend, canReuse: false, ...latest(shares(0, 4)) }, { run: 'refuse not-reusable' }],
-  ['other rows, finished, amend', { amend, ...latest(finished, shares(0, 4)) }, byKind('reuse requested', 'start-over other-rows')],
+  ['more than a repair, amend, rows that know their place', { amend, canReuse: false, ...latest(shares(0, 4)) }, 'refuse not-reusable'],
+  ['other rows, finished, amend', { amend, ...latest(finished, shares(0, 4)) }, 'start-over other-rows'],
+  ['other rows, finished, effects, amend', { amend, ...latest(finished, posts, shares(0, 4)) }, 'reuse requested'],
   ['a longer list that still has the failed row, at-most-once', latest(atMostOnce, shares(0, 5, { begun: 1 })), 'start-over other-rows, repeats 5'],
   ['a longer list, at-most-once, interrupted', latest(atMostOnce, paused, shares(0, 5)), 'start-over other-rows, repeats 5'],
-  ['a longer list, at-most-once, running with a failed row', latest(atMostOnce, { state: 'running' }, shares(0, 5, { begun: 1 })), { run: 'refuse unfinished' }],
+  ['a longer list, at-most-once, running with a failed row', latest(atMostOnce, { state: 'running' }, shares(0, 5, { begun: 1 })), 'refuse unfinished'],
   ['a longer list, at-most-once', latest(atMostOnce, shares(0, 5)), 'refuse unfinished'],
   ['a longer list, at-most-once, reuse', { reuse, ...latest(atMostOnce, shares(0, 5)) }, 'reuse requested'],
   ['a longer list, only an uncertain row', latest(atMostOnce, { done: 0, uncertain: 1 }, shares(0, 0, { begun: 1 })), 'refuse unfinished'],
-  ['a longer list, at-most-once, cancelled', latest(atMostOnce, cancelled, shares(0, 5)), byKind('start-over other-rows, repeats 5', 'start-over other-rows')],
+  ['a longer list, at-most-once, cancelled', latest(atMostOnce, cancelled, shares(0, 5)), 'start-over other-rows, repeats 5'],
   ['the next list, at-most-once', latest(atMostOnce, shares(0, 3)), 'start-over other-rows, repeats 3'],
   ['the next list, at-most-once, interrupted', latest(atMostOnce, paused, shares(0, 3)), 'start-over other-rows, repeats 3'],
   ['a spot check', latest(shares(0, 0, { rows: 1 })), 'start-over other-rows'],
@@ -179,7 +188,7 @@ const TABLE: readonly Row[] = [
   ['a repair after a spot check, at-most-once', aside([atMostOnce, repaired]), 'reuse repair'],
   ['a repair after a spot check that has sent its row', aside([atMostOnce, repaired], atMostOnce, shares(5, 6)), 'refuse repeats-effects b'],
   ['a longer list after a spot check, at-most-once', aside([atMostOnce, shares(0, 5)]), 'refuse unfinished'],
-  ['another list after a spot check, amend', { amend, ...aside([shares(0, 3)]) }, byKind('refuse nothing-to-amend', 'start-over other-rows, repeats 3')],
+  ['another list after a spot check, amend', { amend, ...aside([shares(0, 3)]) }, 'refuse nothing-to-amend'],
   ['a longer list after again, at-most-once', aside([atMostOnce, shares(0, 5)], atMostOnce, shares(0, 6)), 'start-over other-rows b, repeats 6'],
   ['the list after a spot check that has taken its job over', { amend, ...aside([atMostOnce, { isReadOnly: true }, shares(0, 5, { begun: 1, isRepair: true })]) }, 'refuse unfinished'],
   ['a finished job behind a spot check', { reuse, ...aside([finished, atMostOnce, { isReadOnly: true }, shares(0, 6)]) }, 'reuse requested b, repeats 6'],
@@ -193,16 +202,16 @@ const TABLE: readonly Row[] = [
   ['reuse after an interruption with an uncertain row', { reuse, ...aside([finished, atMostOnce, shares(0, 6)], paused, atMostOnce, { uncertain: 1 }, shares(0, 0, { begun: 1 })) }, 'refuse repeats-effects b'],
   ['reuse after an interruption with an uncertain row that is new', { reuse, ...aside([finished, atMostOnce, shares(0, 6)], paused, atMostOnce, { uncertain: 1 }, shares(0, 0, { begun: 1, begunRanges: [[6, 7]] })) }, 'refuse repeats-effects b'],
   ['reuse after an interruption with an uncertain row that was done', { reuse, ...aside([finished, atMostOnce, shares(0, 6)], paused, atMostOnce, { uncertain: 1 }, shares(0, 0, { begun: 1, begunRanges: [[5, 6]] })) }, 'reuse requested'],
-  ['the same rows after a spot check', { ...own(atMostOnce), ...files([shares(0, 5)], [later, finished, shares(5, 6)]) }, { run: 'continue same-rows, repeats 1' }],
-  ['the same rows after an unfinished spot check', { ...own(atMostOnce), ...files([shares(0, 5)], [later, shares(5, 6)]) }, { run: 'refuse repeats-effects b' }],
-  ['reuse, two files', { reuse, ...files([later, finished, shares(6, 8)], [finished, shares(0, 6)]) }, { run: 'reuse requested' }],
-  ['reuse, a shorter file with newer answers', { reuse, ...files([later, finished, shares(0, 2)], [finished, newer, shares(0, 6)]) }, { run: 'reuse requested b' }],
-  ['reuse, a shorter file with newer answers, effects', { reuse, ...files([later, finished, posts, shares(0, 2)], [finished, posts, newer, shares(0, 6)]) }, { run: 'refuse changed' }],
-  ['reuse, two versions of a file', { reuse, ...files([finished, shares(0, 6)], [later, finished, shares(0, 5)]) }, { run: 'reuse requested b' }],
-  ['reuse, an unfinished job of another list', { reuse, ...files([shares(0, 1)]) }, { run: 'start-over no-shared-rows' }],
+  ['the same rows after a spot check', { ...own(atMostOnce), ...files([shares(0, 5)], [later, finished, shares(5, 6)]) }, 'continue same-rows, repeats 1'],
+  ['the same rows after an unfinished spot check', { ...own(atMostOnce), ...files([shares(0, 5)], [later, shares(5, 6)]) }, 'refuse repeats-effects b'],
+  ['reuse, two files', { reuse, ...files([later, finished, shares(6, 8)], [finished, shares(0, 6)]) }, 'reuse requested'],
+  ['reuse, a shorter file with newer answers', { reuse, ...files([later, finished, shares(0, 2)], [finished, newer, shares(0, 6)]) }, 'reuse requested b'],
+  ['reuse, a shorter file with newer answers, effects', { reuse, ...files([later, finished, posts, shares(0, 2)], [finished, posts, newer, shares(0, 6)]) }, 'refuse changed'],
+  ['reuse, two versions of a file', { reuse, ...files([finished, shares(0, 6)], [later, finished, shares(0, 5)]) }, 'reuse requested b'],
+  ['reuse, an unfinished job of another list', { reuse, ...files([shares(0, 1)]) }, 'start-over no-shared-rows'],
   ['reuse, no job', { reuse }, 'start-over first-run'],
-  ['amend, no job', { amend }, byKind('refuse nothing-to-amend', 'start-over first-run')],
-  ['amend, a backfill that only its database may know', { amend, hasDatabase: true }, { run: 'start-over first-run' }],
+  ['amend, no job', { amend }, 'refuse nothing-to-amend'],
+  ['amend, a backfill that only its database may know', { amend, hasDatabase: true }, 'start-over first-run'],
 ];
 
 export interface Case {
@@ -211,14 +220,12 @@ export interface Case {
   readonly outcome: string;
 }
 
-export const CASES: readonly Case[] = TABLE.flatMap(([title, given, expected]) =>
-  (['run', 'map', 'client'] as const).flatMap((frontEnd) => {
-    const outcome = typeof expected === 'string' ? expected : expected[frontEnd];
-    const flags = { again: false, amend: false, reuse: false, isNamed: false, canReuse: true };
-    const facts = { frontEnd, ...flags, own: null, otherFields: [], otherRows: [], ...given };
-    return outcome === undefined ? [] : { title: `${frontEnd}: ${title}`, facts, outcome };
-  }),
-);
+const FLAGS = { again: false, amend: false, reuse: false, isNamed: false, canReuse: true };
+export const CASES: readonly Case[] = TABLE.map(([title, given, outcome]) => ({
+  title,
+  facts: { ...FLAGS, own: null, otherFields: [], otherRows: [], ...given },
+  outcome,
+}));
 
 export function outcomeOf(decision: Decision): string {
   if (decision.action === 'compare') return `compare ${decision.jobs.map(({ id }) => id).join(' ')}`;

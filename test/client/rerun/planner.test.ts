@@ -1,16 +1,19 @@
 import { expect, test } from 'vitest';
+import type { Facts } from '../../../src/client/rerun/facts.ts';
 import { plan } from '../../../src/client/rerun/planner.ts';
 import { CASES, outcomeOf } from './cases.ts';
+
+const isOver = ({ own, otherRows }: Facts): boolean => own?.isOver === true || otherRows[0]?.isOver === true;
 
 test('the planner decides each case as the table says', () => {
   const decided = CASES.map(({ title, facts }) => `${title}: ${outcomeOf(plan(facts))}`);
   expect(decided).toEqual(CASES.map(({ title, outcome }) => `${title}: ${outcome}`));
 });
 
-test('with amend, no change starts a job with done rows over', () => {
-  const withRows = CASES.filter(({ facts }) => !facts.again && (facts.own?.done ?? 0) > 0);
+test('with amend, no change starts a job with done rows over, unless its run is over', () => {
+  const withRows = CASES.filter(({ facts }) => !facts.again && (facts.own?.done ?? 0) > 0 && !isOver(facts));
   const restarted = withRows.filter(({ facts }) => plan({ ...facts, amend: true }).action === 'start-over');
-  expect(withRows.length).toBeGreaterThan(50);
+  expect(withRows.length).toBeGreaterThan(30);
   expect(restarted.map(({ title }) => title)).toEqual([]);
 });
 
@@ -19,6 +22,6 @@ test('under a name, only again starts a run with done rows over', () => {
   const restarted = withRows.filter(
     ({ facts }) => plan({ ...facts, isNamed: true, again: false }).action === 'start-over',
   );
-  expect(withRows.length).toBeGreaterThan(50);
+  expect(withRows.length).toBeGreaterThan(30);
   expect(restarted.map(({ title }) => title)).toEqual([]);
 });
