@@ -22,7 +22,7 @@ const TEMPORARY = test(
 const OF_STARTS = 'test/run/loop/starts.test.ts';
 const NAMED = test(OF_STARTS, 'names an unread field that differs, for as long as those answers are kept');
 const AMENDED = test(OF_STARTS, 'names what amend accepts, and not its value');
-const TOKENS = test(OF_STARTS, 'names a renewed token, and is mixed after a change of a token that is no credential');
+const TOKENS = test(OF_STARTS, 'names a renewed token, and a token that is no credential may not change');
 const OUTPUT = test(OF_STARTS, 'an output that is named by an unread field may not change, but a log may');
 const WRITTEN = test(OF_STARTS, 'is a change if an older file replaces the one that the script has written');
 
@@ -53,6 +53,6 @@ export const CHANGES: readonly Mutant[] = mutantsOf(1_200, [
   ['a difference is named only once', STALE, 'src/run/loop/differences.ts', '...(recorded.overlooked ?? []), ', '', NAMED],
   ['amend accepts a change silently', STALE, ACCEPT, '...amended, ', '', AMENDED],
   ['a token of a model counts as a credential', STALE, 'src/run/loop/settings.ts', 'hidden.length === 0', 'true', TOKENS],
-  ['an output may get another name', STALE, ACCEPT, 'recorded.isAligned === true', 'false', OUTPUT],
+  ['an output may get another name', STALE, ACCEPT, "...change('renamed', renamed),", '', OUTPUT],
   ['the version that a script has written is not noted', STALE, 'src/run/loop/loop-run.ts', 'await this.historyOf().note(files, now, true);', '', WRITTEN],
 ]);

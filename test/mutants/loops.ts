@@ -37,8 +37,8 @@ const RULES = [
   ['amend accepts another client', STALE, 'previous-call.ts', 'AMENDABLE.test(name)', 'name', starts('amend accepts another variable for a finished call, but no other client')],
   ['the file of a done row counts as repaired', STALE, 'repaired-files.ts', 'doneWords.has(word)', 'false', REPAIR],
   ['a copied answer counts as new', STALE, 'journal/merge-journal.ts', 'batch.encode(), batchAt', 'batch.encode()', starts('the last line names the age of replayed answers from one hour on')],
-  ['the file of an answer is not compared', STALE, 'loop-call.ts', 'return found?.[1];', 'return undefined;', starts('a call is mixed if a file that a replayed answer names was overwritten')],
-  ['a limit of comparing is not named', STALE, 'named-files.ts', '>= PATHS_MAX', '> PATHS_MAX', starts('the last line says if a function names more files than are compared')],
+  ['the file of an answer is not compared', STALE, 'loop-call.ts', 'overwritten.add(path);', ';', starts('may not be overwritten, until amend accepts it')],
+  ['a setting of an unfinished loop may change', STALE, 'accept-record.ts', "...change('settings', settings),", '', starts('names a renewed token, and a token that is no credential may not change')],
 ] as const;
 
 export const LOOPS: readonly Mutant[] = RULES.map(([name, why, file, find, replace, catcher], at) => ({

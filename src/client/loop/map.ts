@@ -57,6 +57,7 @@ export async function map<Row>(
       stopOnError,
       signal: mapping.signal,
     });
+    await mapping.filesChecked();
     await mapping.finish();
     return answers;
   } finally {
@@ -97,6 +98,8 @@ export function mapIterable<Row>(
         for (;;) {
           const { done, value } = await mapping.unlessAborted(answers.next());
           if (done) return await mapping.finish();
+          const checked = mapping.filesChecked();
+          if (checked !== null) await checked;
           yield value;
         }
       } finally {
@@ -164,6 +167,12 @@ class Mapping<Row> {
       promise.then(resolve, reject);
       this.signal.throwIfAborted();
     });
+  }
+
+  /** Rejects if a replayed answer names a file that was overwritten. Returns null if no wait is needed. */
+  filesChecked(): Promise<void> | null {
+    const checked = this.#recorded?.filesChecked() ?? null;
+    return checked && this.unlessAborted(checked);
   }
 
   /** Completes the call after p-map has delivered its whole result. */

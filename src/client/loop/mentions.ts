@@ -7,37 +7,27 @@ import type { Mention } from './protocol.ts';
  * Limits of the search. They cover the fields of a list of objects, and cost little compared with decoding a large
  * answer.
  */
-export const MENTION_DEPTH = 3;
-export const MENTION_FIELDS_MAX = 200;
+const MENTION_DEPTH = 3;
+const MENTION_FIELDS_MAX = 200;
 
 /** Returns the rows that have one of these words as a text or a number. */
 export function mentionsOf(rows: readonly unknown[], words: readonly string[]): Mention[] {
   const wanted = new Set(words);
-  const search = new LeafSearch();
   return rows.flatMap((row, at) =>
-    search
-      .leavesOf(row)
+    leavesOf(row)
       .map(String)
       .filter((word) => wanted.has(word))
       .map((word) => [at, word] as const),
   );
 }
 
-export class LeafSearch {
-  /** Whether a limit has hidden values, other than the rest of a list of numbers. */
-  isCut = false;
-
-  /** Returns the texts and integers within a value. Getters are not called, since they may have side effects. */
-  leavesOf(value: unknown, depth = MENTION_DEPTH, leaves: unknown[] = []): unknown[] {
-    if (typeof value === 'string' || Number.isInteger(value)) leaves.push(value);
-    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return leaves;
-    if (depth === 0 && this.isCut) return leaves;
-    const all = Array.isArray(value) ? value : Object.keys(value);
-    const first = all.slice(0, MENTION_FIELDS_MAX);
-    const fields = all === value ? first : first.map((name) => Object.getOwnPropertyDescriptor(value, name)?.value);
-    if (depth === 0 || all.length > fields.length)
-      this.isCut ||= fields.some((field) => typeof field === 'string' || Object(field) === field);
-    if (depth > 0) for (const field of fields) this.leavesOf(field, depth - 1, leaves);
-    return leaves;
-  }
+/** Returns the texts and integers within a value. Getters are not called, since they may have side effects. */
+export function leavesOf(value: unknown, depth = MENTION_DEPTH, leaves: unknown[] = []): unknown[] {
+  if (typeof value === 'string' || Number.isInteger(value)) leaves.push(value);
+  if (depth === 0 || typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return leaves;
+  const all = Array.isArray(value) ? value : Object.keys(value);
+  const first = all.slice(0, MENTION_FIELDS_MAX);
+  const fields = all === value ? first : first.map((name) => Object.getOwnPropertyDescriptor(value, name)?.value);
+  for (const field of fields) leavesOf(field, depth - 1, leaves);
+  return leaves;
 }

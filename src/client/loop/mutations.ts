@@ -14,7 +14,7 @@ import { resolve } from 'node:path';
 import { callShowingThis, wordsOf } from './closure.ts';
 import { Digester, fieldsOf, isPlainObject, publicPartsOf } from './digests.ts';
 import { isConnection, prunedView } from './normalized.ts';
-import { type Output, RARE_CHANGE } from './protocol.ts';
+import type { Output } from './protocol.ts';
 import { Reach } from './reach.ts';
 import { fieldOf, type Reads, readsOf } from './reads.ts';
 import { isSmallJson } from './small-json.ts';
@@ -48,11 +48,10 @@ export class Mutations {
   #containers: Container[] = [];
   readonly #found = new Set<string>();
   /** The digests that the rows in progress had before their calls. */
-  readonly #samples = new Map<number, { readonly digest: string; readonly isSampled: boolean }>();
+  readonly #samples = new Map<number, string>();
   #sampleAt = Number.NEGATIVE_INFINITY;
   readonly #exitCode = process.exitCode;
   #slowDigests = 0;
-  #hasRareChange = false;
   #hasBegun = false;
   #compareAt = 0;
   #answeredCount = 0;
@@ -81,7 +80,7 @@ export class Mutations {
     const isSampled = began >= this.#sampleAt;
     // Tolerate one slow digest, which a pause of the process may have caused.
     if (typeof row === 'object' && this.#found.size === 0 && (isSampled || this.#slowDigests < 2)) {
-      this.#samples.set(at, { digest: this.#digestOf(row), isSampled });
+      this.#samples.set(at, this.#digestOf(row));
       const ms = performance.now() - began;
       this.#slowDigests = ms < CHEAP_ROW_MS ? 0 : this.#slowDigests + 1;
       if (isSampled) this.#sampleAt = Math.max(this.#sampleAt, began - SAMPLING_BURST_MS) + ms / COMPARING_SHARE;
@@ -104,9 +103,7 @@ export class Mutations {
     if (process.exitCode !== this.#exitCode) this.#found.add('process.exitCode');
     const before = this.#samples.get(at);
     this.#samples.delete(at);
-    if (before === undefined || isRestored || this.#digestOf(row) === before.digest) return;
-    if (before.isSampled) this.#found.add('rows');
-    else this.#hasRareChange = true;
+    if (before !== undefined && !isRestored && this.#digestOf(row) !== before) this.#found.add('rows');
   }
 
   failed(at: number): void {
@@ -136,7 +133,7 @@ export class Mutations {
         `the mapper changes ${name}, which a skipped row would not do, so a restart will ask whether to keep the answers. Return the data instead`,
       );
     }
-    return [...new Set([...this.#found, ...growing]), ...(this.#hasRareChange ? [RARE_CHANGE] : [])];
+    return [...new Set([...this.#found, ...growing])];
   }
 
   /** Resolves when the file streams that the mapper reaches are flushed. Returns null if they already are. */

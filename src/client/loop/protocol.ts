@@ -11,6 +11,7 @@
  * Invariants:
  * - A script begins a row only after the node has matched it.
  * - A script announces a row before it begins it.
+ * - While the files of a replayed answer are unchecked, the script neither gets that answer nor begins a row.
  */
 import type { ErrorCode } from '../../base/errors.ts';
 import type { RangeJson } from '../../protocol/api/jobs.ts';
@@ -19,11 +20,6 @@ import type { Normalized } from './normalized.ts';
 /** The arguments of the program `polaris` that start the node. */
 export const NODE_ARGUMENTS = ['run', '--node-of-loops'] as const;
 export const RERUN_VARIABLE = 'POLARIS_RERUN';
-/**
- * The entry of `mutated` for a changed row outside the sample. Such a call is resumed instead of refused, and its old
- * and new answers count as mixed.
- */
-export const RARE_CHANGE = 'effect on some rows';
 /** A run notes the versions of this many files. A lazy call reports the files of as many rows. */
 export const NOTED_FILES_MAX = 200_000;
 export type Rerun = 'amend' | 'again';
@@ -100,8 +96,8 @@ export interface OpenCall extends CallIdentity {
   readonly hasBar: boolean;
 }
 
-/** An absolute path that a row may name. The edit of a nested one does not stop an unattended eager call. */
-export type RowFile = readonly [row: number, path: string, isNested?: boolean];
+/** An absolute path that a row may name. */
+export type RowFile = readonly [row: number, path: string];
 
 export type Output = readonly [variable: string, absolutePath: string];
 
@@ -116,10 +112,8 @@ export interface RowReport {
   /** The digests of a lazy call's new rows, one per line. The line `r5:100` stands for the 100 integers from 5 on. */
   readonly lines: string;
   readonly rowFiles: readonly RowFile[];
-  /** The paths that replayed answers may name. */
+  /** The paths that replayed answers may name. If there are any, the node replies with `checked` or an error. */
   readonly answerFiles?: readonly RowFile[];
-  /** A replayed answer was too deep or too long to be searched whole. */
-  readonly isSearchCut?: boolean;
   /** The digests of the classes that no earlier row of a lazy call had. */
   readonly classes: OpenCall['settings'];
   /** Any row below this number may begin, unless it was replayed. */
@@ -181,7 +175,7 @@ export type NodeMessage = { readonly call: number } & (
   /** The body has what earlier runs have recorded for these rows, which ascend. */
   | { readonly type: 'replay'; readonly rows: readonly RangeJson[] }
   | ({ readonly type: 'permit' } & Permit)
-  | { readonly type: 'closed' }
+  | { readonly type: 'checked' | 'closed' }
 );
 
 const NO_BODY = new Uint8Array(0);

@@ -5,6 +5,7 @@
 import { EventEmitter } from 'node:events';
 import { closureOf, isOfLibrary, privateFieldsOf, sourceOf, wordsOf } from './closure.ts';
 import { Digester, fieldsOf, isPlainObject, type View } from './digests.ts';
+import { contentOf } from './library-values.ts';
 
 /** Limit on inspector requests. Each function and each instance with private fields needs one, of about 1 ms. */
 const INSPECTIONS_MAX = 200;
@@ -181,6 +182,6 @@ export class Reach {
     // For a module, include only the exports that the functions name.
     if (isPlainObject(value))
       return [...this.words].filter((word) => Object.hasOwn(value, word)).map((word) => Reflect.get(value, word));
-    return value instanceof URL ? value.href : (this.fieldsOf(value) ?? undefined);
+    return value instanceof URL ? value.href : (this.fieldsOf(value) ?? contentOf(value));
   }
 }

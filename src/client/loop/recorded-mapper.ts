@@ -14,6 +14,7 @@ import { decodeAnswer, encodeAnswer, mapSkip, mapStop, restoresRow, withOwnSymbo
 import { classNameOf, Digester } from './digests.ts';
 import { classesOf, identityOf, pathFinder } from './identity.ts';
 import { programKind } from './link.ts';
+import { leavesOf } from './mentions.ts';
 import { Mutations } from './mutations.ts';
 import type { Mapper, ResumableOptions } from './options.ts';
 import { RERUN_VARIABLE, UNCERTAIN, UNRECORDED } from './protocol.ts';
@@ -161,6 +162,11 @@ export class RecordedMapper<Row> {
     }
   }
 
+  /** As in `Recorder`. */
+  filesChecked(): Promise<void> | null {
+    return this.#recorder.filesChecked();
+  }
+
   /** Stops starting rows. Unless the result is complete, the call stays open for the rows in progress. */
   async close(isWhole: boolean): Promise<void> {
     this.#isStopped = true;
@@ -210,7 +216,7 @@ export class RecordedMapper<Row> {
   }
 
   #reportFiles(number: number, answer: unknown): void {
-    for (const leaf of this.#recorder.answerSearch.leavesOf(answer)) {
+    for (const leaf of leavesOf(answer)) {
       if (typeof leaf === 'string') for (const path of this.#pathsOf(leaf)) this.#recorder.addAnswerFile(number, path);
     }
   }

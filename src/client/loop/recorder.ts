@@ -12,7 +12,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { BUCKET_BURST_MS } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
 import { type Link, type Receiver, sharedLink } from './link.ts';
-import { LeafSearch, mentionsOf } from './mentions.ts';
+import { mentionsOf } from './mentions.ts';
 import {
   AnswerBatch,
   type CloseCall,
@@ -42,7 +42,6 @@ interface RecorderEvents {
 }
 
 export class Recorder implements Receiver {
-  readonly answerSearch = new LeafSearch();
   /** Answers from earlier runs, or sentinels such as UNRECORDED. The caller deletes the entries that it has used. */
   readonly replayed = new Map<number, Uint8Array | number>();
   #request: Omit<OpenCall, 'call'>;
@@ -67,6 +66,9 @@ export class Recorder implements Receiver {
   #rateTimer: NodeJS.Timeout | undefined;
   /** When the event loop was last known to run. Null if no row has begun since. */
   #turnAt: number | null = null;
+  /** The number of reports whose `answerFiles` the node has not confirmed. */
+  #uncheckedCount = 0;
+  #checked = deferred<void>();
   #isStopped = false;
   #isClosing = false;
 
@@ -122,6 +124,14 @@ export class Recorder implements Receiver {
     if (this.#report.answerFiles.push([row, path]) >= UNSENT_PATHS_MAX) this.flush();
   }
 
+  /** Resolves when the node has checked these paths, or has ended the call. Returns null if no wait is needed. */
+  filesChecked(): Promise<void> | null {
+    if (this.#report.answerFiles.length > 0) this.flush();
+    if (this.#uncheckedCount === 0) return null;
+    this.#link.hold(this, true);
+    return this.#checked.promise;
+  }
+
   failed(row: number, error: string, isFinal: boolean): void {
     this.#report.failed.push([row, error, isFinal]);
     this.#reportSoon();
@@ -137,8 +147,8 @@ export class Recorder implements Receiver {
     this.#reportedAt = now;
     if (this.#isClosing || this.#permit === null) return;
     const rows = { pulled: this.#pulled, lines: lines.join('\n'), rowFiles, classes, announced: this.#announced };
-    const files = { answerFiles, isSearchCut: this.answerSearch.isCut };
-    const outcomes = { answered: answers.rows, ...files, failed, mutated: this.#events.mutated(isLast) };
+    if (answerFiles.length > 0 && this.#uncheckedCount++ === 0) this.#checked = deferred();
+    const outcomes = { answered: answers.rows, answerFiles, failed, mutated: this.#events.mutated(isLast) };
     this.#link.send({ type: 'rows', call: this.#number, ...rows, ...outcomes }, answers.encode());
   }
 
@@ -175,9 +185,14 @@ export class Recorder implements Receiver {
       case 'permit':
         this.#permit = message;
         break;
+      case 'checked':
+        if (--this.#uncheckedCount === 0) this.#checked.resolve();
+        break;
       default:
         if (message.type === 'error') this.#fail(message);
         if (message.type !== 'ask') this.#closed.resolve();
+        this.#uncheckedCount = 0;
+        this.#checked.resolve();
         drawBar('');
         this.#link.calls.delete(this.#number);
         this.#link.hold(this, false);
@@ -218,7 +233,7 @@ export class Recorder implements Receiver {
       this.#waiting.delete(row);
       resolve();
     }
-    if (!this.#isClosing && this.#permit !== null) this.#link.hold(this, false);
+    if (!this.#isClosing && this.#permit !== null && this.#uncheckedCount === 0) this.#link.hold(this, false);
   };
 
   #tryAdmit(row: number): boolean {
@@ -231,7 +246,7 @@ export class Recorder implements Receiver {
       return false;
     }
     if (this.replayed.has(row)) return true;
-    if (gapMs === null) return false;
+    if (gapMs === null || this.filesChecked() !== null) return false;
     if (now < this.#dueAt) {
       this.#rateTimer = setTimeout(this.admitWaiting, Math.min(this.#dueAt - now, 60_000));
       return false;

@@ -9,13 +9,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { PolarisError } from '../../base/errors.ts';
 import { inTurns } from '../../base/pacing/steps.ts';
-import { acceptRecord, type CallStart, type Candidate, hasMovedRows, NeedsChoice } from './accept-record.ts';
+import { acceptRecord, type CallStart, type Candidate, hasMovedRows } from './accept-record.ts';
 import type { CallRecord, CallStore, Found } from './call-store.ts';
 import type { Journal } from './journal/journal.ts';
 import { mergeJournal } from './journal/merge-journal.ts';
 import { absentOf, noteBegunElsewhere, Overlap, rowLinesOf } from './journal/overlap.ts';
 import { passedOverText } from './loop-notices.ts';
 import { alignRecords } from './normalized-call.ts';
+import { refusalOf } from './plan-call.ts';
 import { type Change, changesOf, pairUnnamed } from './previous-call.ts';
 import { type Guarded, isUnattended, RepeatGuard } from './repeat-guard.ts';
 import { differingSettings } from './settings.ts';
@@ -137,8 +138,9 @@ class Adoption {
       const candidate = { ...donor, recorded, journal };
       const overlap = new Overlap(journal, rowLinesOf(digests));
       if (donor.kind === 'aside' && hasMovedRows(this.#start, candidate, overlap)) {
-        if (call.rerun === 'again') return store.remove(stored.id);
-        throw new NeedsChoice(journal.doneCount, [{ kind: 'moved' }]);
+        const refusal = refusalOf(call, candidate, { kind: 'moved' });
+        if (refusal !== null) throw refusal;
+        return store.remove(stored.id);
       }
       if (this.#wants(candidate, overlap)) await this.#adopt(candidate, overlap, store);
       else if (donor.kind === 'aside') await this.#passOver(candidate, overlap, store);
@@ -179,6 +181,7 @@ class Adoption {
     const { run } = this.#start;
     const { journal } = this.found;
     const record = await this.#recordWith(donor, overlap);
+    if (record === null) return;
     await inTurns(mergeJournal(journal, donor.journal), nextTurn);
     await journal.file.sync();
     if (journal.file.failure !== null)
@@ -200,8 +203,8 @@ class Adoption {
     if (left.every((id) => run.used.has(id))) for (const id of left) store.remove(id);
   }
 
-  /** Returns the call's record after the adoption. @throws NeedsChoice */
-  async #recordWith(donor: Donor & Candidate, overlap: Overlap): Promise<CallRecord> {
+  /** Returns the call's record after the adoption, or null if the donor's rows start over. @throws NeedsChoice */
+  async #recordWith(donor: Donor & Candidate, overlap: Overlap): Promise<CallRecord | null> {
     const { call } = this.#start;
     const { record: own, journal } = this.found;
     const isRepair = overlap.hasAllDone && overlap.done.length <= donor.journal.slotCount && !donor.isAmbiguous;
@@ -210,15 +213,16 @@ class Adoption {
     if (donor.kind === 'command') changes.push({ kind: 'command' });
     if (donor.kind === 'aside' && hasOtherRows) changes.push({ kind: 'rows' });
     const accepted = await acceptRecord(this.#start, this.#fresh, { ...donor, changes });
+    if (accepted === null) return null;
     const donors = [...new Set([...(own.donors ?? []), donor.runId])];
     if (journal.slotCount > 0) {
-      const mixed = [...new Set([...own.mixed, ...accepted.mixed])];
       const usedValues = [...new Set([own, accepted].flatMap((record) => record.usedValues ?? []))];
       const triedRows = [own, accepted].flatMap((record) => record.triedRows ?? []);
       const hadOtherCredential = own.hadOtherCredential || accepted.hadOtherCredential;
       const overlooked = [...new Set([own, accepted].flatMap((record) => record.overlooked ?? []))];
-      const merged = { donors, mixed, overlooked, usedValues, triedRows, hadOtherCredential };
-      return { ...own, ...merged, keptSlotCount: undefined, asideAt: undefined };
+      const merged = { donors, overlooked, usedValues, triedRows, hadOtherCredential };
+      const amendedAt = own.amendedAt ?? accepted.amendedAt;
+      return { ...own, ...merged, amendedAt, keptSlotCount: undefined, asideAt: undefined };
     }
     const { asideAt, keptSlotCount } = donor.recorded;
     return { ...accepted, id: own.id, job: own.job, donors, asideAt, keptSlotCount };

@@ -12,6 +12,7 @@ import type { CallIdentity, OpenCall } from '../../client/loop/protocol.ts';
 import type { RangeJson } from '../../protocol/api/jobs.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
 import { readVersioned, writeVersioned } from '../folder/run-folder.ts';
+import { upgradedRecord } from '../upgrade/loop-records.ts';
 import { Journal } from './journal/journal.ts';
 import type { FileRecord } from './named-files.ts';
 import type { Comparable } from './normalized-call.ts';
@@ -36,8 +37,8 @@ export interface CallRecord
   readonly settings?: SettingDigests;
   /** The classes that a lazy call has met after it was opened. */
   readonly classes?: SettingDigests | undefined;
-  /** The answers of the call were made with different values of these settings. */
-  readonly mixed: readonly string[];
+  /** When `amend` last accepted the changes, in epoch ms. A file that an answer names may be overwritten until then. */
+  readonly amendedAt?: number | undefined;
   /** The random number generators that the function has advanced, as in `RowReport`. */
   readonly drawn?: readonly string[] | undefined;
   /** The variables that the function has changed. */
@@ -89,7 +90,7 @@ export interface Found {
 /** @throws errors of the disk */
 export function readRecords(dir: string): CallRecord[] {
   const names = readdirSync(dir).filter((name) => name.endsWith('.json'));
-  return names.flatMap((name) => readVersioned<CallRecord>(join(dir, name)) ?? []);
+  return names.flatMap((name) => readVersioned<CallRecord>(join(dir, name)) ?? []).map(upgradedRecord);
 }
 
 export class CallStore {

@@ -103,7 +103,7 @@ export class FileHistory {
   }
 
   /** Whether further files get no version. */
-  get isFull(): boolean {
+  get #isFull(): boolean {
     return this.#versions.size >= NOTED_FILES_MAX;
   }
 
@@ -125,6 +125,16 @@ export class FileHistory {
     return changed;
   }
 
+  /** Whether the file is a copy of the one that was noted until that invocation, and never had other content. */
+  async isCopy(path: string, past: Past): Promise<boolean> {
+    const [first] = this.#versionsUntil(path, past);
+    const stats = statsAt(path);
+    if (typeof first !== 'object' || first.digest === null || stats?.size !== first.size) return false;
+    const all = this.#versionsUntil(path, { ...past, seenAt: Infinity });
+    const hasOneContent = all.every((one) => typeof one === 'string' || one.digest === first.digest);
+    return hasOneContent && first.digest === (await digestOf(path, stats));
+  }
+
   /**
    * Notes the versions that the files had at this time, in epoch ms. Resolves when they are written, and never rejects.
    *
@@ -143,7 +153,7 @@ export class FileHistory {
         if (!isFolder || this.#isAbandoned) continue;
         const { found, isWhole } = await filesBelow(path);
         await this.#noteFiles(found, at);
-        const isNoted = isWhole && !this.#isAbandoned && !this.isFull;
+        const isNoted = isWhole && !this.#isAbandoned && !this.#isFull;
         this.#add(path, at, isNoted ? 'listed' : 'unknown');
         this.#listAt = performance.now() + (performance.now() - began) / SEARCHING_SHARE;
       }
@@ -186,7 +196,7 @@ export class FileHistory {
   #add(path: string, at: number, state: State): void {
     const key = pathKey(path, KEY_LENGTH);
     const versions = this.#versions.get(key) ?? [];
-    if (versions.at(-1)?.[2] === state || (versions.length === 0 && this.isFull)) return;
+    if (versions.at(-1)?.[2] === state || (versions.length === 0 && this.#isFull)) return;
     this.#versions.set(key, [...versions, [key, at, state]]);
     this.#versionCount++;
     this.#unwritten += `\n${JSON.stringify([key, at, state])}`;

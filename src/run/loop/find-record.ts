@@ -1,16 +1,16 @@
 /**
- * Decides which earlier call a new call resumes, or whether it starts from scratch with a new `CallRecord`.
+ * Finds the earlier call that a new call would resume, and returns the record and the journal with which it begins.
  */
 import { randomUUID } from 'node:crypto';
-import { acceptRecord, type CallStart, type Candidate, hasMovedRows, NeedsChoice } from './accept-record.ts';
+import { acceptRecord, type CallStart, type Candidate, hasMovedRows } from './accept-record.ts';
 import { adoptRecords } from './adopt-records.ts';
 import type { CallRecord, Found } from './call-store.ts';
 import { describe } from './differences.ts';
 import { absentOf, noteBegunElsewhere, Overlap, rowLinesOf } from './journal/overlap.ts';
 import { rootFolder } from './local-paths.ts';
-import { otherArgumentsText, startedOverText } from './loop-notices.ts';
-import { lostEffects } from './lost-effects.ts';
+import { otherArgumentsText, otherCallText } from './loop-notices.ts';
 import { alignRecords, normalizedRecord } from './normalized-call.ts';
+import { refusalOf } from './plan-call.ts';
 import { type Change, pairNamed, pairUnnamed } from './previous-call.ts';
 import type { Guarded } from './repeat-guard.ts';
 import { differingSettings, SECRET_DIGITS, settingDigests } from './settings.ts';
@@ -40,30 +40,18 @@ async function continued(start: CallStart, fresh: CallRecord, candidate: Candida
   const { run, call, digests } = start;
   const { recorded, journal } = candidate;
   const { id, order, job } = recorded;
-  const mayRepeat = call.name === null && call.rerun === null && recorded.delivery !== 'at-most-once';
-  // As after a change of a setting, a finished call runs again without a question.
-  const lost = mayRepeat && recorded.finishedAt !== null ? lostEffects(recorded, call, start.files).places : [];
-  if (lost.length > 0) start.explainRestart(startedOverText(lost));
-  // A script may use a name for many calls, and only the first one starts it over.
-  if (
-    (call.rerun === 'again' && !recorded.isUsed) ||
-    lost.length > 0 ||
-    (!journal.hasOutcomes && recorded.delivery !== call.delivery)
-  ) {
-    const overlap = call.name === null && call.total !== null ? new Overlap(journal, rowLinesOf(digests)) : null;
-    journal.close();
-    // `again` applies only to this call's rows, so an earlier call that has other done rows is set aside.
-    const isPartial = overlap !== null && overlap.ranCount > 0 && !overlap.hasAllDone;
-    if (isPartial) run.store.put({ ...run.store.records.get(id)!, isAside: true, absent: undefined });
-    else run.store.remove(id);
-    return { record: isPartial ? fresh : { ...fresh, order, job }, journal: await run.store.journalOf(fresh.id) };
-  }
-  try {
-    return { record: await acceptRecord(start, fresh, candidate), journal };
-  } catch (thrown) {
+  const record = await acceptRecord(start, fresh, candidate).catch((thrown) => {
     journal.close();
     throw thrown;
-  }
+  });
+  if (record !== null) return { record, journal };
+  const overlap = call.name === null && call.total !== null ? new Overlap(journal, rowLinesOf(digests)) : null;
+  journal.close();
+  // Only this call's rows start over, so an earlier call that has other done rows is set aside.
+  const isPartial = overlap !== null && overlap.ranCount > 0 && !overlap.hasAllDone;
+  if (isPartial) run.store.put({ ...run.store.records.get(id)!, isAside: true, absent: undefined });
+  else run.store.remove(id);
+  return { record: isPartial ? fresh : { ...fresh, order, job }, journal: await run.store.journalOf(fresh.id) };
 }
 
 /** @throws NeedsChoice if an earlier at-most-once call ran these rows, and its answers have expired */
@@ -71,7 +59,8 @@ function refuseExpired({ run, call, digests }: CallStart): void {
   if (call.name !== null || call.delivery !== 'at-most-once') return;
   const samples = run.tombstones.find(call.title, rowLinesOf(digests), call.total === null);
   if (samples.length === 0) return;
-  if (call.rerun !== 'again') throw new NeedsChoice(null, [{ kind: 'expired' }]);
+  const refusal = refusalOf(call, null, { kind: 'expired' });
+  if (refusal !== null) throw refusal;
   run.tombstones.remove(call.title, samples);
 }
 
@@ -92,7 +81,6 @@ function newRecord({ call, files }: CallStart): CallRecord {
     outputs: files.outputKeys,
     grown: {},
     written: [],
-    mixed: [],
     mutated: [],
     absentCount: 0,
     checkedAt: Date.now(),
@@ -163,5 +151,5 @@ function explainNewRecord(start: CallStart, fresh: CallRecord): void {
   if (other !== undefined && run.inherited.size === 0) explainRestart(otherArgumentsText(other.id));
   const left = call.rerun === 'again' ? undefined : liveRecords(start).find(({ isUsed }) => !isUsed);
   if (left !== undefined)
-    explainRestart(startedOverText(left.title === call.title ? differingSettings(left, fresh) : []));
+    explainRestart(otherCallText(left.title === call.title ? differingSettings(left, fresh) : []));
 }

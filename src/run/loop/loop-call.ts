@@ -19,7 +19,7 @@ import { IntervalSet } from '../../state/model/interval-set.ts';
 import { isPausedFor } from '../../state/model/reasons.ts';
 import { ScratchFiles } from '../versions/scratch-files.ts';
 import type { VolatileUse } from '../versions/volatile-use.ts';
-import { type CallStart, NeedsChoice } from './accept-record.ts';
+import type { CallStart } from './accept-record.ts';
 import type { CallRecord } from './call-store.ts';
 import { ACTIVITY_MS, type Activity, mayBeOfLastRows } from './file-history.ts';
 import { AnswerCommitter } from './journal/answer-committer.ts';
@@ -31,16 +31,16 @@ import {
   cutShortNotes,
   KEY_ADVICE,
   lostFilesWarning,
-  OTHER_CREDENTIAL_NOTICE,
   proofText,
   type Replay,
   type RowCounts,
   rowsText,
   stoppedText,
-  UNSEARCHED_FILES,
 } from './loop-notices.ts';
 import { environmentOf } from './lost-effects.ts';
 import { volatileUseOf } from './normalized-call.ts';
+import { type NeedsChoice, refusalOf } from './plan-call.ts';
+import type { Change } from './previous-call.ts';
 import type { Conflict, Guarded, RepeatGuard } from './repeat-guard.ts';
 import { RowLedger } from './row-ledger.ts';
 import { differingSettings, settingDigests } from './settings.ts';
@@ -79,10 +79,6 @@ export class LoopCall {
   #conflict: (Conflict & { readonly start: number }) | null = null;
   readonly #guard: RepeatGuard | undefined;
   readonly #ranElsewhere = new IntervalSet();
-  /** A file of a replayed row that was written during the call. */
-  #rewritten: string | undefined;
-  /** A file that a replayed answer names, and that was written after that answer. */
-  #overwritten: string | undefined;
   readonly #ranBeforeCount: number;
   readonly #context: CallContext;
   readonly #found: CallRecord;
@@ -152,7 +148,7 @@ export class LoopCall {
     ];
     const ending = await closed;
     for (const timer of timers) clearInterval(timer);
-    const isComplete = ending?.isComplete === true;
+    const isComplete = ending?.isComplete === true && !this.#isRefused;
     const isFinished = isComplete && (ending.isCutShort === true || ledger.doneCount === ledger.total);
     const unpermitted = this.#isRefused ? [[this.#permit?.claimed ?? 0, ledger.total] as const] : [];
     ledger.close(ending === null && call.total === null, [...(ending?.unstarted ?? []), ...unpermitted]);
@@ -175,8 +171,7 @@ export class LoopCall {
   async receive(report: RowReport, body: Uint8Array): Promise<void> {
     if (Object.keys(report.classes).length > 0) this.#compareClasses(report);
     if (report.lines !== '' && !this.#isRefused && this.#conflict === null) await this.#match(report);
-    this.#overwritten ??= this.#findOverwritten(report);
-    if (report.isSearchCut) this.#context.files.uncompared.add(UNSEARCHED_FILES);
+    if (report.answerFiles?.length) await this.#checkAnswerFiles(report);
     const answeredCount = report.answered.reduce(
       (sum, [start, end]) => sum + end - start,
       this.#ledger.answered.points,
@@ -222,7 +217,6 @@ export class LoopCall {
     const { finishedAt } = this.#found;
     const ageMs = finishedAt === null ? null : Date.now() - finishedAt;
     if (done + ledger.failed.points > 0) notify(continuedText(done, call.total, call.name, ageMs));
-    if (done > 0 && this.#found.hadOtherCredential) notify(OTHER_CREDENTIAL_NOTICE);
     await this.#sync();
   }
 
@@ -235,10 +229,10 @@ export class LoopCall {
     const { run, files } = this.#context;
     const paths = rowFiles.map(([, path]) => path);
     const past = { seenAt: this.#found.checkedAt, root: this.#found.checkedRoot, active: this.#formerActivity };
-    const newer = new Set(this.#journal.matcher.left === 0 ? [] : await run.historyOf().changed(paths, past));
+    const newer = this.#journal.matcher.left === 0 ? [] : await run.historyOf().changed(paths, past);
     // The source itself may write its files again, with other content.
     const isRewritten = (path: string) => (statsAt(path)?.ctimeMs ?? 0) > performance.timeOrigin + this.#startedAt;
-    const own = new Set([...newer].filter((path) => isRewritten(path) || mayBeOfLastRows(path, past)));
+    const edited = new Set(newer.filter((path) => isRewritten(path) || !mayBeOfLastRows(path, past)));
     files.addRowFiles(rowFiles);
     if (paths.length > 0) void run.historyOf().note({ ofFunction: [], ofRows: paths }, Date.now() + 1, false);
     // Nothing is awaited from here on, since a permit must not overtake the replay.
@@ -251,10 +245,8 @@ export class LoopCall {
     if (this.#conflict !== null) return this.#update({ conflicts: this.#conflict.ids });
     if (isFirst && doneCount > 0 && matcher.left === left)
       this.#context.explainRestart(`the unfinished run did not have the first row, so that row runs. ${KEY_ADVICE}`);
-    const names = rowFiles.flatMap(([row, path]) => (newer.has(path) && ledger.replayed.contains(row) ? path : []));
-    const rewritten = names.filter((path) => own.has(path));
-    this.#rewritten ??= rewritten[0];
-    if (names.length > rewritten.length) return this.#refuse(new NeedsChoice(doneCount, [{ kind: 'inputs', names }]));
+    const names = rowFiles.flatMap(([row, path]) => (edited.has(path) && ledger.replayed.contains(row) ? path : []));
+    if (!this.#mayGoOn('inputs', names)) return;
     for (const batch of batches) void this.#context.send({ type: 'replay', call, rows: batch.rows }, batch.encode());
   }
 
@@ -281,20 +273,40 @@ export class LoopCall {
     this.#context.fail(question);
   }
 
-  /** Rows may have run already, so a changed class makes the call mixed instead of stopping it. */
-  #compareClasses(report: RowReport): void {
-    const { classes = {}, mixed } = this.#record;
-    const met = settingDigests(report.classes);
-    const changed = differingSettings({ settings: classes }, { settings: met });
-    this.#update({ classes: { ...classes, ...met }, mixed: [...new Set([...mixed, ...changed])] });
+  /** Refuses the call unless the planner accepts this change, or it has no names. */
+  #mayGoOn(kind: Change['kind'], names: readonly string[]): boolean {
+    if (names.length === 0 || this.#isRefused) return !this.#isRefused;
+    // Only a call that uses a name for the second time has replays despite `again`.
+    const earlier = { recorded: { ...this.#found, isUsed: true }, journal: this.#journal };
+    const refusal = refusalOf(this.#context.call, earlier, { kind, names });
+    if (refusal !== null) this.#refuse(refusal);
+    return refusal === null;
   }
 
-  #findOverwritten({ answerFiles = [] }: RowReport): string | undefined {
-    const found = answerFiles.find(([row, path]) => {
-      const answeredAt = this.#journal.answeredAt(this.#ledger.slotOf(row)) || this.#found.finishedAt;
-      return answeredAt !== null && this.#context.files.isOverwritten(this.#record, path, answeredAt);
-    });
-    return found?.[1];
+  /** Compares the classes of a lazy call's new rows, before any of these rows is replayed. */
+  #compareClasses(report: RowReport): void {
+    const { classes = {} } = this.#record;
+    const { matcher, doneCount, replayedCount } = this.#journal;
+    const met = settingDigests(report.classes);
+    const mayReplay = matcher.left > 0 && replayedCount < doneCount;
+    const changed = mayReplay ? differingSettings({ settings: classes }, { settings: met }) : [];
+    if (this.#mayGoOn('settings', changed)) this.#update({ classes: { ...classes, ...met } });
+  }
+
+  /** Confirms that no file which a replayed answer names was overwritten. The script holds these answers back. */
+  async #checkAnswerFiles({ call, answerFiles = [] }: RowReport): Promise<void> {
+    const { run, files, send } = this.#context;
+    const { finishedAt, amendedAt = 0, root } = this.#found;
+    const overwritten = new Set<string>();
+    for (const [row, path] of answerFiles) {
+      const answeredAt = this.#journal.answeredAt(this.#ledger.slotOf(row)) || finishedAt;
+      if (answeredAt === null || overwritten.has(path)) continue;
+      const seenAt = Math.max(answeredAt, amendedAt);
+      // An answer may repeat the path of an input, which each invocation copies anew.
+      if (files.isOverwritten(this.#found, path, seenAt) && !(await run.historyOf().isCopy(path, { seenAt, root })))
+        overwritten.add(path);
+    }
+    if (this.#mayGoOn('overwritten', [...overwritten])) void send({ type: 'checked', call });
   }
 
   /**
@@ -418,6 +430,7 @@ export class LoopCall {
   }
 
   #conclude(isComplete: boolean, isCutShort: boolean): void {
+    if (this.#isRefused) return;
     const { call, notify } = this.#context;
     const { total, replayed, repeated } = this.#ledger;
     const { failure } = this.#journal.file;
@@ -449,11 +462,8 @@ export class LoopCall {
     return {
       // Stored answers may lack their times. The call's creation time then bounds the age.
       ageMs: Date.now() - (this.#ledger.oldestAt || this.#context.run.createdAt(this.#found)),
-      mixed: this.#record.mixed.concat(this.#rewritten ?? []),
       overlooked: this.#record.overlooked ?? [],
       hadOtherCredential: this.#record.hadOtherCredential === true,
-      overwritten: this.#overwritten,
-      uncompared: [...this.#context.files.uncompared],
     };
   }
 

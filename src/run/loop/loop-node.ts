@@ -16,7 +16,6 @@ import { checkRunName } from '../../protocol/api/named-run.ts';
 import { warnOfCleanUp } from '../folder/clean-up.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import type { RunHost } from '../model/host.ts';
-import { NeedsChoice } from './accept-record.ts';
 import type { Watched } from './file-history.ts';
 import { findRecord } from './find-record.ts';
 import { blocksOf } from './journal/slot-matcher.ts';
@@ -24,6 +23,7 @@ import { type CallContext, type Ending, gapOf, LoopCall } from './loop-call.ts';
 import { KEY_ADVICE, rowsText } from './loop-notices.ts';
 import { LoopRun, runKeyOf } from './loop-run.ts';
 import { NamedFiles } from './named-files.ts';
+import { NeedsChoice } from './plan-call.ts';
 import type { Guarded } from './repeat-guard.ts';
 import { differingSettings, type SettingDigests, settingDigests } from './settings.ts';
 

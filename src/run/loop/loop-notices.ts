@@ -6,7 +6,6 @@
 import { abridgedList } from '../../base/text/cut-text.ts';
 import { secondsText } from '../../base/text/duration-text.ts';
 import type { Range } from '../../base/types.ts';
-import { MENTION_DEPTH, MENTION_FIELDS_MAX } from '../../client/loop/mentions.ts';
 import { RERUN_VARIABLE } from '../../client/loop/protocol.ts';
 import { pointsOf } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
@@ -22,8 +21,6 @@ const OVERLOOKED_SHOWN = 12;
 /** The final summary states the age of replayed answers only from this age on, so an ordinary restart omits it. */
 const NAMED_AGE_MS = 3_600_000;
 const AGAIN = `${RERUN_VARIABLE}=again runs all rows`;
-export const OTHER_CREDENTIAL_NOTICE = `earlier answers had another credential. If it was that of another account, ${AGAIN}`;
-export const UNSEARCHED_FILES = `files that answers name, beyond ${MENTION_DEPTH} levels of ${MENTION_FIELDS_MAX} fields`;
 export const KEY_ADVICE = 'If the rows are the same, pass key to say what identifies them';
 
 export interface RowCounts {
@@ -37,15 +34,9 @@ export interface RowCounts {
 export interface Replay {
   /** The age of the oldest replayed answer. */
   readonly ageMs: number;
-  /** The settings and inputs that had other values when the answers were recorded. */
-  readonly mixed: readonly string[];
   /** The values that differ without counting, or whose change `amend` has accepted. */
   readonly overlooked: readonly string[];
   readonly hadOtherCredential: boolean;
-  /** A file that a replayed answer names, and that was written after that answer. */
-  readonly overwritten: string | undefined;
-  /** The files that a limit has kept from being compared. */
-  readonly uncompared: readonly string[];
 }
 
 /** @param ageMs null unless the call had finished */
@@ -60,10 +51,14 @@ export function continuedText(done: number, total: number | null, name: string |
  * @param settings the settings that differ from the previous call's. If there are none, the function or the rows
  *   differ.
  */
-export function startedOverText(settings: readonly string[]): string {
+export function otherCallText(settings: readonly string[]): string {
   return settings.length > 0
     ? `all rows run. An unfinished run has answers, but with another ${abridgedList(settings, NAMES_SHOWN)}`
     : `all rows run. An unfinished run had another function, other values of it, or other rows. ${KEY_ADVICE}`;
+}
+
+export function startedOverText(change: Change): string {
+  return `all rows run. An earlier run has done them, but ${causeOf(change)}`;
 }
 
 export function otherArgumentsText(run: string): string {
@@ -80,8 +75,7 @@ export function setAsideText(run: string): string {
 
 export function proofText(counts: RowCounts, job: string, repeated: number, replay: Replay | null): string {
   const proof = `${doneOf(counts)}, ${repeated > 0 ? `up to ${countOf(repeated)} ran again` : 'none ran twice'}`;
-  const isMixed = replay !== null && (replay.mixed.length > 0 || replay.overwritten !== undefined);
-  return `${isMixed ? 'Mixed' : 'Verified'}: ${proof}${replayText(replay)} (job ${job})`;
+  return `Verified: ${proof}${replayText(replay)} (job ${job})`;
 }
 
 /** A call that its mapper has ended has no proof, but must still say what differed. */
@@ -92,29 +86,21 @@ export function cutShortNotes(replay: Replay | null): string[] {
 
 function replayText(replay: Replay | null): string {
   if (replay === null) return '';
-  const { ageMs, mixed, overwritten, uncompared } = replay;
-  const doubts = [
-    ...differencesText(mixed, NAMES_SHOWN),
-    overwritten !== undefined && `an earlier answer names ${overwritten}, which was overwritten since`,
-  ].filter(Boolean);
-  const overlooked = [...(replay.hadOtherCredential ? [CREDENTIAL] : []), ...replay.overlooked].filter(
-    (name) => !mixed.includes(name),
-  );
+  const { ageMs, hadOtherCredential, overlooked } = replay;
+  const names = new Set([...(hadOtherCredential ? [CREDENTIAL] : []), ...overlooked]);
   const parts = [
-    doubts.length > 0 && `, but ${doubts.join(', and ')}`,
-    ...differencesText(overlooked, OVERLOOKED_SHOWN).map((text) => `; ${text}`),
+    ...differencesText([...names]).map((text) => `; ${text}`),
     ageMs >= NAMED_AGE_MS && `; replayed answers are up to ${secondsText(ageMs / 1_000)} old`,
-    uncompared.length > 0 && `; not compared: ${abridgedList(uncompared, NAMES_SHOWN)}`,
   ];
   return parts.filter(Boolean).join('');
 }
 
-function differencesText(names: readonly string[], shown: number): string[] {
+function differencesText(names: readonly string[]): string[] {
   const lost = names.flatMap((name) => (name.startsWith(LOST) ? name.slice(LOST.length) : []));
   const others = names.filter((name) => !name.startsWith(LOST));
   return [
-    ...(lost.length > 0 ? [`what earlier rows wrote to ${abridgedList(lost, shown)} is gone`] : []),
-    ...(others.length > 0 ? [`earlier answers had another ${abridgedList(others, shown)}`] : []),
+    ...(lost.length > 0 ? [`what earlier rows wrote to ${abridgedList(lost, OVERLOOKED_SHOWN)} is gone`] : []),
+    ...(others.length > 0 ? [`earlier answers had another ${abridgedList(others, OVERLOOKED_SHOWN)}`] : []),
   ];
 }
 
@@ -134,12 +120,29 @@ export function stoppedText(counts: RowCounts, job: string, isAtMostOnce: boolea
   return `Stopped: ${parts.filter(Boolean).join(', ')}${replayText(replay)}. The next run continues${without}; ${AGAIN} (job ${job})`;
 }
 
-export function changeOf({ kind, names = [] }: Change): string {
+/** Describes a change for a refusal, with what `amend` cannot repair. */
+export function changeOf(change: Change): string {
+  const advice = REMEDIES[change.kind];
+  return advice === undefined ? causeOf(change) : `${causeOf(change)}. ${advice}`;
+}
+
+const REMEDIES: Partial<Record<Change['kind'], string>> = {
+  emptied: 'Only again writes it once more. If the script empties it at each start, return the data instead',
+  renamed: 'Only again writes them there',
+  overwritten: 'Only again writes it once more. If several rows or calls share the file, return the data instead',
+  seeded: 'Only again gives the result of one run. To continue such a loop, seed a generator for each row',
+};
+
+function causeOf({ kind, names = [] }: Change): string {
   const listed = abridgedList(names, NAMES_SHOWN);
+  const changed = `${listed} ${names.length === 1 ? 'has' : 'have'} changed since`;
   return {
     delivery: 'it had another delivery, so its rows cannot be kept',
-    emptied: `what they wrote to ${listed} is gone. Only again writes it once more. If the script empties it at each start, return the data instead`,
-    renamed: `they wrote to another file than ${listed}. Only again writes them there`,
+    emptied: `what they wrote to ${listed} is gone`,
+    renamed: `they wrote to another file than ${listed}`,
+    overwritten: `an answer names ${listed}, which was overwritten since`,
+    seeded: `the next rows would draw the same numbers from the seeded ${listed}`,
+    settings: changed,
     mode: `${listed} has changed between test and live. Only again gives those rows their effect in this account`,
     mutated: `the function changes ${listed}, which a row that is kept would not do. If those changes matter, only again gives the right result`,
     twins: 'it made several equal calls, which can only be told apart by their order',
@@ -147,7 +150,7 @@ export function changeOf({ kind, names = [] }: Change): string {
     values: `other values were bound to the function${names.length === 0 ? '' : ` (${listed})`}`,
     code: 'the code has changed since',
     rows: 'the rows are only partly the same (key can leave out a part that has changed, such as an index)',
-    inputs: `${listed} ${names.length === 1 ? 'has' : 'have'} changed since`,
+    inputs: changed,
     command: 'it had another command line',
     late: 'it had another command line. With buffersize, that shows only now, so the next start can take its answers',
     moved:

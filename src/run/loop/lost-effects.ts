@@ -1,6 +1,7 @@
 /**
  * Finds the places that held what the done rows of a call have written, and that the next invocation does not have: an
- * open file of the function, or a scratch folder. A log does not count. It also finds other input files in that folder.
+ * output of the function, or a scratch folder. Logs and litter do not count. It also finds other input files in that
+ * folder.
  */
 import { assignedVariables, type Environment } from '../../base/system/assigned-variables.ts';
 import type { OpenCall } from '../../client/loop/protocol.ts';
@@ -16,13 +17,8 @@ export const LOST = 'content of ';
 export interface LostEffects {
   /** The outputs that have replaced a file with the data of done rows. */
   readonly renamed: readonly string[];
-  /** Names these, the outputs that were emptied, and the scratch folders that have lost such data. */
-  readonly places: readonly string[];
-  /**
-   * Names the emptied files that do not count, and the scratch folders that have lost other files, such as a cache, or
-   * have other files that the function may not read.
-   */
-  readonly doubts: readonly string[];
+  /** The outputs that were emptied, and the variables of the scratch folders that have lost such data. */
+  readonly emptied: readonly string[];
   /** Names the scratch folders that the function names, and that have other input files. */
   readonly restaged: readonly string[];
   /** The scratch folders that still have their files. */
@@ -30,23 +26,17 @@ export interface LostEffects {
 }
 
 export function lostEffects(recorded: CallRecord, call: OpenCall, files: NamedFiles): LostEffects {
-  const { renamed, emptied } = files.lostOutputs(recorded);
-  const { logs, unread } = files.emptiedOthers(recorded);
-  const lost = lostScratchFolders(recorded.scratch, environmentOf(call));
-  const namesOf = (isData: boolean): string[] =>
-    lost.filter((name) => recorded.scratch![name]!.isData === isData).map((name) => `${LOST}$${name}`);
-  const outputs = [...renamed.map((path) => `output file (${path})`), ...emptied.map((path) => LOST + path)];
-  const restaged = restagedFolders(recorded.scratch, environmentOf(call));
+  const environment = environmentOf(call);
+  const lost = lostScratchFolders(recorded.scratch, environment);
+  const withData = lost.filter((name) => recorded.scratch![name]!.isData);
+  const restaged = restagedFolders(recorded.scratch, environment);
   const named = Object.values(call.normalized?.assigned ?? {});
-  const inputsOf = (isNamed: boolean): string[] =>
-    assignedVariables(environmentOf(call)).flatMap(([name, folder]) =>
-      restaged.includes(name) && named.includes(folder) === isNamed ? `input in $${name}` : [],
-    );
   return {
-    renamed,
-    places: [...outputs, ...namesOf(true)],
-    doubts: [...logs.map((path) => LOST + path), ...unread, ...namesOf(false), ...inputsOf(false)],
-    restaged: inputsOf(true),
+    renamed: files.renamed(recorded),
+    emptied: [...files.emptied(recorded), ...withData.map((name) => `$${name}`)],
+    restaged: assignedVariables(environment).flatMap(([name, folder]) =>
+      restaged.includes(name) && named.includes(folder) ? `input in $${name}` : [],
+    ),
     keptScratch: Object.fromEntries(Object.entries(recorded.scratch ?? {}).filter(([name]) => !lost.includes(name))),
   };
 }

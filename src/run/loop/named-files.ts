@@ -10,8 +10,7 @@
  * record has the size that each growing output had before the call. One that is no larger at the next run has lost what
  * the rows wrote.
  *
- * Two kinds of file never count, and a difference there is only named: a log that was emptied, and a file that only an
- * unread field names.
+ * Two kinds of file never count: a log that was emptied or overwritten, and a file that only an unread field names.
  */
 
 import { hash } from 'node:crypto';
@@ -21,19 +20,16 @@ import { orNull } from '../../base/failures/or-null.ts';
 import { budgetedHasher, statsAt } from '../../base/system/file-version.ts';
 import { MIB } from '../../base/units.ts';
 import { NOTED_FILES_MAX, type OpenCall } from '../../client/loop/protocol.ts';
-import { countOf } from '../../protocol/api/point-names.ts';
 import { RUNS } from '../folder/local-runs.ts';
 import { isLog } from '../versions/folder-search.ts';
 import type { FileHistory, Past, Watched } from './file-history.ts';
-import { filesBelow, LISTED_ENTRIES_MAX } from './folder-listing.ts';
+import { filesBelow } from './folder-listing.ts';
 import { keysOf, pathKey } from './local-paths.ts';
 
 /** Reading the sizes takes at most this part of the time, since a folder may have millions of files. */
 const READING_SHARE = 0.02;
 /** A larger file is identified by its size and time, since each call hashes its files before its first row. */
 const HASHED_BYTES_MAX = 4 * MIB;
-/** A script reports at most this many paths of a function, beginning with those that exist. */
-const PATHS_MAX = 200;
 const WATCHED_ROW_FILES = 20;
 
 /** The stored state of the files that a call names. Each path is stored as a short digest, its key. */
@@ -61,8 +57,6 @@ export class NamedFiles {
   readonly digests: FileRecord['files'];
   /** The files of the folders in which `edited` has found an edit. */
   readonly listings = new Map<string, readonly string[]>();
-  /** Describes the files that a limit has kept from being compared. */
-  readonly uncompared = new Set<string>();
   readonly #before: ReadonlyMap<string, FileState>;
   readonly #paths: readonly string[];
   /** The `#paths` that neither the function nor its rows use. */
@@ -108,38 +102,24 @@ export class NamedFiles {
     for (const [, path] of rowFiles) if (this.#ofRows.size < NOTED_FILES_MAX) this.#ofRows.add(path);
   }
 
-  /** Returns the outputs that the function or its rows name, and that were emptied before the call. */
+  /** Returns the outputs that the function has open or that it or its rows name, and that were emptied before the call. */
   emptied(record: FileRecord): string[] {
-    const counts = (path: string): boolean => !this.#unread.has(path) && !this.#logs.has(path);
-    return [...new Set([...this.#paths, ...this.#folders])].filter(
-      (path) => counts(path) && this.#isEmptied(record, path),
-    );
+    const named = [...this.#paths, ...this.#folders].filter((path) => !this.#unread.has(path) && !this.#logs.has(path));
+    return [...new Set([...named, ...this.#outputs])].filter((path) => this.#isEmptied(record, path));
   }
 
-  /** Returns the emptied files that do not count. */
-  emptiedOthers(record: FileRecord): { readonly logs: string[]; readonly unread: string[] } {
-    const emptiedAmong = (paths: Iterable<string>) => [...paths].filter((path) => this.#isEmptied(record, path));
-    return { logs: emptiedAmong(this.#logs), unread: emptiedAmong(this.#unread).filter((one) => !this.#logs.has(one)) };
-  }
-
-  /** Returns the open files that were emptied, and those that have replaced a file with the data of done rows. */
-  lostOutputs(record: FileRecord): { readonly emptied: string[]; readonly renamed: string[] } {
+  /** Returns the open files that have replaced a file with the data of done rows. */
+  renamed(record: FileRecord): string[] {
     const { outputs = [], grown, root } = record;
     const present = this.#outputs.flatMap((path) => keysOf(path, root));
     const isLeft = outputs.some((key) => key in grown && !present.includes(key));
     const isNew = (path: string): boolean => !keysOf(path, root).some((key) => outputs.includes(key));
-    return {
-      emptied: this.#outputs.filter((path) => this.#isEmptied(record, path)),
-      renamed: isLeft ? this.#outputs.filter(isNew) : [],
-    };
+    return isLeft ? this.#outputs.filter(isNew) : [];
   }
 
   /** Returns the inputs that the function names, or that are in a folder which it names, and that have changed. */
   async edited({ files, written }: FileRecord, history: FileHistory, past: Past): Promise<EditedFiles> {
     const [read, unread]: [string[], string[]] = [[], []];
-    if (this.#paths.filter((path) => this.#before.get(path)?.stats).length >= PATHS_MAX)
-      this.uncompared.add(`the function's files beyond the first ${PATHS_MAX}`);
-    if (history.isFull) this.uncompared.add(`older versions of the files beyond the first ${countOf(NOTED_FILES_MAX)}`);
     for (const path of new Set(this.#paths)) {
       const { stats } = this.#before.get(path)!;
       const edited = this.#unread.has(path) ? unread : read;
@@ -150,8 +130,7 @@ export class NamedFiles {
       if (stats?.isFile() && this.digests[pathKey(path)] !== recorded)
         edited.push(...(await history.changed([path], past)));
       if (stats?.isDirectory() && !hasRuns(path)) {
-        const { found, isWhole } = await filesBelow(path);
-        if (!isWhole) this.uncompared.add(`the entries of ${path} beyond the first ${countOf(LISTED_ENTRIES_MAX)}`);
+        const { found } = await filesBelow(path);
         const inner = await history.changed(found, past, path);
         if (inner.length > 0) this.listings.set(path, found);
         for (const file of inner) if (!this.#before.has(file) || this.#unread.has(file)) edited.push(file);
@@ -160,13 +139,11 @@ export class NamedFiles {
     return { read, unread };
   }
 
-  /**
-   * Whether a file was written after this time, in epoch ms. An output that grows with the rows, such as a log, does
-   * not count.
-   */
-  isOverwritten({ grown }: FileRecord, path: string, time: number): boolean {
+  /** Whether a file was written after this time, in epoch ms. Logs and outputs that grow with the rows do not count. */
+  isOverwritten({ grown, root }: FileRecord, path: string, time: number): boolean {
     const stats = statsAt(path);
-    return stats?.isFile() === true && Math.floor(stats.mtimeMs) > time && !(pathKey(path) in grown);
+    if (stats?.isFile() !== true || Math.floor(stats.mtimeMs) <= time) return false;
+    return !isLog(path) && !keysOf(path, root).some((key) => key in grown);
   }
 
   /** Returns the outputs that have been written or have grown, or null if the next poll is not due yet. */

@@ -39,8 +39,6 @@ export interface Comparable extends Described {
   /** The names of the volatile values that an answer contains, or that are in a path which the function has written. */
   readonly usedValues?: readonly string[] | undefined;
   readonly scratch?: ScratchRecord | undefined;
-  /** `alignRecords` has replaced digests of its code or values. This is never stored. */
-  readonly isAligned?: boolean | undefined;
   /** Some answers were made with another credential than that of `normalized`. */
   readonly hadOtherCredential?: boolean | undefined;
   readonly finishedAt: number | null;
@@ -116,13 +114,11 @@ export function volatileUseOf(
 
 /**
  * The exact digests omit the credentials of the environment and of clients, so that renewing one repeats no finished
- * call. Returns the difference that makes the call mixed, unless it looks like a renewal.
+ * call. Returns the name of the credential if a text that may name its account has changed too.
  */
-export function otherAccount(recorded: Comparable, fresh: Comparable, { name }: Pick<OpenCall, 'name'>): string[] {
-  const isDoubtful =
-    (name === null && recorded.finishedAt !== null) ||
-    recorded.normalized?.account !== normalizedFor(recorded, fresh)?.account;
-  return isDoubtful && hasOtherCredential(recorded, fresh) ? [CREDENTIAL] : [];
+export function otherAccount(recorded: Comparable, fresh: Comparable): string[] {
+  const isRenewal = recorded.normalized?.account === normalizedFor(recorded, fresh)?.account;
+  return !isRenewal && hasOtherCredential(recorded, fresh) ? [CREDENTIAL] : [];
 }
 
 /** No search for the account is complete, so a call reports even a credential that was only renewed. */
@@ -152,8 +148,7 @@ function aligned<Recorded extends Comparable>(recorded: Recorded, fresh: Compara
   // A setting that differs may come from an unread field, which then tells the two calls apart.
   if (before.code !== now.code || differingSettings(result, fresh, !isRenewal).length > 0) return result;
   const { text, file, values, code, variables } = fresh;
-  const isAligned = code !== recorded.code || values !== recorded.values;
-  return { ...result, text, file, values, code, variables, isAligned };
+  return { ...result, text, file, values, code, variables };
 }
 
 /** Returns the new call's description with the masks that the earlier call was stored with. */

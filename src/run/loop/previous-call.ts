@@ -4,9 +4,10 @@
  * Invariant: an uncertain pairing always reports a change, so the user is asked. Calls with other bound values or
  * settings over the same rows, as in a parameter sweep, are not paired at all.
  */
-import { type CallIdentity, type OpenCall, RARE_CHANGE } from '../../client/loop/protocol.ts';
+import type { CallIdentity, OpenCall } from '../../client/loop/protocol.ts';
 import type { CallRecord } from './call-store.ts';
 import { changedVariables, type Described, differingValues } from './differences.ts';
+import { LOST } from './lost-effects.ts';
 import { differingSettings } from './settings.ts';
 
 /** Matches the settings that stand for environment variables and imported modules. */
@@ -17,6 +18,9 @@ export interface Change {
     | 'delivery'
     | 'emptied'
     | 'renamed'
+    | 'overwritten'
+    | 'settings'
+    | 'seeded'
     | 'mode'
     | 'mutated'
     | 'twins'
@@ -129,7 +133,7 @@ function differs(...compared: Parameters<typeof differingSettings>): boolean {
 export function changesOf(recorded: RecordedCall, call: CallIdentity): Change[] {
   const names = changedVariables(recorded, call);
   const changes: Change[] = [];
-  const mutated = recorded.mutated.filter((name) => name !== RARE_CHANGE);
+  const { mutated } = recorded;
   if (mutated.length > 0) changes.push({ kind: 'mutated', names: mutated });
   if (recorded.title !== call.title) changes.push({ kind: 'function' });
   if (recorded.values !== call.values) changes.push({ kind: 'values', names });
@@ -142,6 +146,9 @@ export function amendedValues(changes: readonly Change[], recorded: Described, f
   const isEdited = recorded.file !== fresh.file || recorded.text !== fresh.text;
   return changes.flatMap(({ kind, names = [] }) => {
     if (kind === 'mutated') return names.map((name) => `effect on ${name}`);
+    if (kind === 'emptied') return names.map((name) => LOST + name);
+    if (kind === 'renamed') return names.map((name) => `output file (${name})`);
+    if (kind === 'seeded') return names.map((name) => `state of the seeded ${name}`);
     if (kind === 'command') return differingValues(recorded, fresh).length === 0 ? 'command line' : [];
     const isCode =
       kind === 'code' || kind === 'function' || (kind === 'inputs' && isEdited && recorded.code !== fresh.code);

@@ -6,12 +6,13 @@
  * only counted. An eager call is checked before it starts, and a lazy one as it names its rows.
  */
 import type { OpenCall } from '../../client/loop/protocol.ts';
-import { type CallStart, NeedsChoice } from './accept-record.ts';
+import type { CallStart } from './accept-record.ts';
 import type { CallRecord, Found } from './call-store.ts';
 import { changedVariables } from './differences.ts';
 import type { Journal } from './journal/journal.ts';
 import { rowLinesOf } from './journal/overlap.ts';
 import { alignRecords } from './normalized-call.ts';
+import { type NeedsChoice, refusalOf } from './plan-call.ts';
 import { isOtherFunction } from './previous-call.ts';
 import { type Occurrence, type OtherRecord, RowIndex } from './row-index.ts';
 import { differingSettings } from './settings.ts';
@@ -122,13 +123,15 @@ export class RepeatGuard {
   check(line: string, isFirst: boolean): Conflict | null {
     const { run, call } = this.#start;
     if (this.#expired.has(line)) {
-      if (call.rerun !== 'again') return { question: new NeedsChoice(null, [{ kind: 'expired' }]), ids: [] };
+      const question = refusalOf(call, null, { kind: 'expired' });
+      if (question !== null) return { question, ids: [] };
       const samples = run.tombstones.samplesOf(call.title).filter((sample) => sample.includes(line));
       if (samples.length > 0) run.tombstones.remove(call.title, samples);
     }
     const ids = this.#conflictsOf(line).map(({ record }) => record.id);
     if (ids.length === 0 || (isUnattended(call) && !isFirst)) return null;
-    return { question: new NeedsChoice(null, [{ kind: call.rerun === 'amend' ? 'late' : 'command' }]), ids };
+    const question = refusalOf(call, null, { kind: call.rerun === 'amend' ? 'late' : 'command' });
+    return question && { question, ids };
   }
 
   /** @param willRun false if the call's own journal has an outcome for the row */

@@ -60,7 +60,6 @@ export async function migrateJobs<Call>(jobs: Jobs, dir: string, Store: StoreCla
       job: id,
       delivery: options.delivery,
       total: progress.total,
-      mixed: [],
       mutated: listOf('mutated'),
       grown: Object.fromEntries(listOf('grown').map((entry) => [entry.split(':')[0], Number(entry.split(':')[1])])),
       written: listOf('written'),

@@ -18,3 +18,21 @@ export function unleasedCount(folder: RunFolder, runId: string, title: string): 
 export function creationTime(folder: RunFolder, runId: string, order: number): number {
   return order > COUNTED_ORDER_MAX ? order : (folder.read(runId, 'run.json')?.createdAt ?? Date.now());
 }
+
+interface StoredRecord {
+  readonly mutated: readonly string[];
+  readonly overlooked?: readonly string[] | undefined;
+  /** The changes despite which a call has continued unasked. */
+  readonly mixed?: readonly string[];
+}
+
+/** Treats the changes that a stored call has already continued with as accepted. */
+export function upgradedRecord<Stored extends StoredRecord>(stored: Stored): Stored {
+  const { mixed, ...record } = stored;
+  if (mixed === undefined) return stored;
+  return {
+    ...(record as Stored),
+    overlooked: [...new Set([...(stored.overlooked ?? []), ...mixed])],
+    mutated: [...new Set(stored.mutated.map((name) => (name === 'effect on some rows' ? 'rows' : name)))],
+  };
+}

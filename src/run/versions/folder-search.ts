@@ -2,7 +2,7 @@
  * Bounded searches for the files that rows have written, and the names by which a log is told from their data.
  */
 import { readdirSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, join, parse } from 'node:path';
 import { orNull } from '../../base/failures/or-null.ts';
 
 /** A search ends after this many entries, which take about 50 ms. */
@@ -11,13 +11,19 @@ export const SEARCHED_ENTRIES_MAX = 10_000;
 export const SEARCHING_SHARE = 0.02;
 /** Schedulers name the log of a job after its id. */
 export const SCHEDULER_LOG = /\.(?:out|err|log|[oe]\d+)$/;
-/** Matches the word in `run.log.1` or `logfile`. polarisd/code/_logs.py has the same pattern. */
-const LOG_WORD = /(?<![a-z])log(?:s|file|ger)?(?![a-z])|\.err$/i;
+/** Matches `run.log.1`, `run.log.gz` and `run.err`. */
+const LOG_EXTENSION = /\.log(?![a-z])[^a-z]*(?:gz|txt)?$|\.err$/i;
+/**
+ * Matches a name whose last word is `log`, apart from numbers and from words for a file. So `error_log` and `log_file`
+ * are logs, and `log_returns` is not. polarisd/code/_logs.py has the same patterns.
+ */
+const LOG_NAME = /(?<![a-z])log(?:s|ger)?[^a-z]*(?:f|fh|fp|file|handle|out|path|stream|writer)?[^a-z]*$/i;
 
 /** Whether the name of the file, of its folder or of its variable says that it is a log. */
 export function isLog(path: string, variable = ''): boolean {
   const words = variable.replace(/(?<=[a-z])(?=[A-Z])/g, ' ');
-  return LOG_WORD.test(words) || LOG_WORD.test(basename(path)) || /^logs?$/i.test(basename(dirname(path)));
+  const { dir, base, name } = parse(path);
+  return LOG_EXTENSION.test(base) || LOG_NAME.test(name) || LOG_NAME.test(words) || /^logs?$/i.test(basename(dir));
 }
 
 /** Lists the folders breadth-first, without entering those of tools, such as `.polaris/`. */

@@ -5,7 +5,7 @@
  * Polaris does not see who writes a file. A file is *settled* once it has outlived all rows that had begun when it
  * appeared, so a temporary file of a row in progress never is. A folder holds the *data* of the rows if it has settled
  * files, and either the code names the folder and no other job shares it, or the function is known to have written one
- * of them. Other files may be a cache or litter, so their loss is only reported.
+ * of them. Other files may be a cache or litter, so their loss does not count.
  */
 import type { Stats } from 'node:fs';
 import { dirname, join, relative, resolve, sep } from 'node:path';

@@ -228,7 +228,7 @@ test('a mapper that fills an array is not skipped unasked', async () => {
   });
 });
 
-test('an emptied file that only an unread field names is named, and does not count', nightly(), async () => {
+test('an emptied file that only an unread field names does not count', nightly(), async () => {
   const { run } = project(`
     import fs from 'node:fs';
     const config = { model: 'small', out: 'out.csv' };
@@ -238,7 +238,7 @@ test('an emptied file that only an unread field names is named, and does not cou
     for await (const answer of mapIterable(rows, ask, { concurrency: 1 })) fs.appendFileSync(config.out, answer);
     process.exitCode = Number(process.env.CODE ?? 0);`);
   await run({ CODE: '1' });
-  expect(await run()).toMatchObject({ code: 0, calls: [], stderr: expect.stringMatching(/Verified.*out\.csv/) });
+  expect(await run()).toMatchObject({ code: 0, calls: [], stderr: expect.stringContaining('Verified') });
 });
 
 test('rows whose output the script has emptied are not skipped unasked', nightly(), async () => {
@@ -269,18 +269,31 @@ test('an edit of a file that the mapper or a done row names needs a choice', nig
   expect(await run({ POLARIS_RERUN: 'again' })).toMatchObject({ code: 0, stdout: 'new3,new2' });
 });
 
-test('a repaired file needs no choice, and an overwritten one is named', nightly(), async () => {
+test('a repaired file needs no choice, and an overwritten one does', nightly(), async () => {
   const { run, write } = project(`
     import fs from 'node:fs';
     if (fs.mkdirSync('scans', { recursive: true })) ['1', 'broken'].forEach((text, id) => fs.writeFileSync('scans/' + id, text));
     await map([0, 1], (id) => (called(id), JSON.parse(fs.readFileSync('scans/' + id)), ['part' + id]), { concurrency: 1 });`);
   await run();
   for (const name of ['scans/1', 'part0']) write(name, '2');
-  expect(await run()).toMatchObject({
-    code: 0,
-    calls: ['1'],
-    stderr: expect.stringContaining('/part0, which was over'),
-  });
+  expect(await run()).toMatchObject({ code: 1, calls: [], stderr: expect.stringContaining('/part0, which was over') });
+  expect(await run({ POLARIS_RERUN: 'amend' })).toMatchObject({ code: 0, calls: ['1'] });
+});
+
+test.each([
+  ['map', 'await map(rows, speak, { concurrency: 1 })'],
+  ['mapIterable', 'mapIterable(rows, speak, { buffersize: 1 })'],
+])('%s delivers no answer whose file was overwritten', async (_, answers) => {
+  const { run, write } = project(`
+    import fs from 'node:fs';
+    const rows = [0, 1];
+    const speak = (at) => (called(at), fs.writeFileSync('part' + at, 'a'), 'part' + at);
+    for await (const name of ${answers}) process.stdout.write(fs.readFileSync(name));
+    process.exitCode = 3;`);
+  await run();
+  expect(await run()).toMatchObject({ code: 3, calls: [], stdout: 'aa' });
+  write('part0', 'b');
+  expect(await run()).toMatchObject({ code: 1, stdout: '', stderr: expect.stringContaining('/part0, which was over') });
 });
 
 test('a job that is paused on its page stops the script until it is resumed', async () => {
@@ -343,11 +356,10 @@ test('a change of one row among many is noticed', nightly(), async () => {
     await map(rows, (row) => { if (row.id === 45_555) row.isBad = true; }, { concurrency: 4 });
     process.exit(1);`);
   await run();
-  // Time decides whether the row is in the sample.
-  expect((await run()).stderr).toMatch(/the function changes rows|Mixed: .* effect on some rows/);
+  expect((await run()).stderr).toContain('the function changes rows');
 });
 
-test('a lazy call is mixed after an edit of the class of its rows', nightly(), async () => {
+test('a lazy call is refused after an edit of the class of its rows', nightly(), async () => {
   const { run, write } = project(`
     import { Row } from './row.mjs';
     await map([new Row()], (row) => row.price(), { buffersize: 2 });
@@ -356,7 +368,7 @@ test('a lazy call is mixed after an edit of the class of its rows', nightly(), a
   await run();
   expect((await run()).stderr).toContain('Verified');
   write('row.mjs', 'export class Row { id = 1; price() { return 2; } }');
-  expect((await run()).stderr).toContain('earlier answers had another class Row');
+  expect((await run()).stderr).toContain('class Row has changed since');
 });
 
 test(

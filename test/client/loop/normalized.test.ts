@@ -72,6 +72,9 @@ test('credentials, the modes of keys and logs are recognized as in Python', () =
   for (const [text, mode] of KEY_MODES) expect(keyModeOf(text), text).toBe(mode);
   for (const [from, to, isOther] of MODE_CHANGES) expect(isOtherMode(from, to), `${from} to ${to}`).toBe(isOther);
   for (const [path, variable, expected] of LOGS) expect(isLog(path, variable), path).toBe(expected);
+  const logs = ['log.txt', 'train_log.csv', 'log-2027-01-31.txt', 'logfile', 'run.log.2.gz', 'run.err'];
+  expect([...logs, 'log_returns.csv', 'well-log-depths.jsonl', 'blog.txt'].filter((name) => isLog(name))).toEqual(logs);
+  expect(isLog('7.csv', 'log_returns')).toBe(false);
 });
 
 test('the masks of release 0.5.0 are sent only if a value was assigned', () => {

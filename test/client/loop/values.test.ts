@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { decodeAnswer, encodeAnswer, mapSkip } from '../../../src/client/loop/answer-codec.ts';
 import { Digester } from '../../../src/client/loop/digests.ts';
 import { identityOf } from '../../../src/client/loop/identity.ts';
-import { LeafSearch } from '../../../src/client/loop/mentions.ts';
+import { leavesOf } from '../../../src/client/loop/mentions.ts';
 import { Mutations } from '../../../src/client/loop/mutations.ts';
 import { Reach } from '../../../src/client/loop/reach.ts';
 import { nightly } from '../../support/tiers.ts';
@@ -171,11 +171,34 @@ test('the settings of a mapper are the variables that it names and the texts of 
   });
 });
 
-test('the search of an answer is cut if a limit hides more than numbers', () => {
-  const cuts = [[[{ a: 'a', b: [1] }]], Array(999).fill(0.5), [[[{ a: 'a' }]]], Array(201).fill('a')].map((answer) => {
-    const search = new LeafSearch();
-    search.leavesOf(answer);
-    return search.isCut;
-  });
-  expect(cuts).toEqual([false, false, true, true]);
+test('the search of an answer has a depth and a width', () => {
+  expect(leavesOf([[{ a: 'a', b: [1] }], 0.5, 2])).toEqual(['a', 2]);
+  expect(leavesOf(Array(201).fill('a'))).toHaveLength(200);
+});
+
+/** Returns the code of a mapper that has captured the value, directly and in a field. */
+function codesWith(value: object): string[] {
+  const config = { value };
+  return [() => [value], () => [config.value]].map((mapper) => identityOf(mapper, new Reach(mapper), null).code);
+}
+
+/** An object of a library, whose methods are these. */
+const instanceWith = (methods: object, fields = {}): object => Object.assign(Object.create({ ...methods }), fields);
+
+test.each<[string, (text: string) => object]>([
+  ['toJSON', (text) => instanceWith({ toJSON: () => text }, { cache: {} })],
+  ['toString', (text) => new URLSearchParams({ text })],
+  ['a field beside its text', (locale) => instanceWith({ toJSON: () => 'day' }, { locale })],
+  ['toString and such fields', (text) => instanceWith({ toString: () => text }, { start: new Date(0) })],
+])('the content of a captured value of a library counts, by %s', (_, make) => {
+  expect(codesWith(make('a'))).toEqual(codesWith(make('a')));
+  expect(new Set([...codesWith(make('a')), ...codesWith(make('b'))]).size).toBe(4);
+});
+
+test.each<[string, (count: number) => object]>([
+  ['no text', (count) => Object.assign(new EventEmitter(), { count })],
+  ['a description', (count) => instanceWith({ toJSON: () => ({ count }) })],
+  ['a text and a pool', (count) => instanceWith({ toString: () => `${count} sent` }, { pool: [] })],
+])('the state of a client with %s does not count', (_, make) => {
+  expect(codesWith(make(1))).toEqual(codesWith(make(2)));
 });

@@ -73,15 +73,15 @@ test('a credential is renewed only for an unfinished call of one account', () =>
   expect(codesFor(withToken('b'), [withToken('a')], 'server')).toBe('a');
   expect(codesFor(withToken('c'), [withToken('a', { isUsed: true }), withToken('b')])).toBe('a,b');
   expect(codesFor(recordOf('b', { credentials: ['b'], account: 'Bob' }), [withToken('a')])).toBe('a');
-  expect(otherAccount(withToken('a', FINISHED), withToken('b'), { name: null })).toEqual(['credential']);
-  expect(otherAccount(withToken('a'), withToken('b'), { name: null })).toEqual([]);
+  expect(otherAccount(withToken('a', FINISHED), withToken('b'))).toEqual([]);
+  expect(otherAccount(withToken('a'), withToken('b'))).toEqual([]);
 });
 
-test('answers of another credential are reported at each later start, and those of another account are mixed', () => {
+test('answers of another credential are reported at each later start, and another account is a change', () => {
   const earlier = [withToken('a'), withToken('b', { hadOtherCredential: true }), withToken('b')];
   expect(earlier.map((one) => keepsOtherCredential(one, withToken('b')))).toEqual([true, true, false]);
   const ofBob = recordOf('a', { credentials: ['b'], account: 'Bob' });
-  expect(otherAccount(withToken('a'), ofBob, { name: 'rows' })).toEqual(['credential']);
+  expect(otherAccount(withToken('a'), ofBob)).toEqual(['credential']);
 });
 
 test('only the folder of the records may move, and only if no answer has its path', () => {

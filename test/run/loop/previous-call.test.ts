@@ -51,7 +51,7 @@ const UNNAMED: readonly Case[] = [
   ['a record is used once', {}, [{ isUsed: true }], []],
   ['settings tell equal calls apart', FRENCH, [GERMAN, FRENCH], ['1']],
   ['a finished call with other settings is not replayed', FRENCH, [{ ...GERMAN, finishedAt: 1 }], []],
-  ['an unfinished call with other settings is continued', FRENCH, [GERMAN], ['0']],
+  ['an unfinished call with other settings is paired', FRENCH, [GERMAN], ['0']],
   ['the calls of a sweep over settings are not paired', SPANISH, [GERMAN, FRENCH], []],
   [
     'at-most-once rows are not started over',

@@ -1,13 +1,14 @@
 /** What one start of a script leaves for the next. The test plays the script, and its runs have no Raft node. */
 import { appendFileSync, cpSync, mkdirSync, renameSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.ts';
 import type { Normalized } from '../../../src/client/loop/normalized.ts';
 import { AnswerBatch, forEachAnswer, type NodeMessage, type OpenCall } from '../../../src/client/loop/protocol.ts';
 import { discard } from '../../../src/run/folder/clean-up.ts';
 import type { RunOptions } from '../../../src/run/folder/open-run.ts';
 import { RunFolder } from '../../../src/run/folder/run-folder.ts';
+import { CALLS_DIR, CallStore } from '../../../src/run/loop/call-store.ts';
 import { LoopNode } from '../../../src/run/loop/loop-node.ts';
 import type { RunHost } from '../../../src/run/model/host.ts';
 import { testDirectory } from '../../support/test-directory.ts';
@@ -53,6 +54,8 @@ interface Options extends Partial<OpenCall> {
   readonly claimsAll?: boolean;
   /** The side effect of a row. */
   readonly effect?: (row: string) => void;
+  /** The source of a lazy call, which returns the files of its rows. */
+  readonly pull?: () => OpenCall['rowFiles'];
 }
 
 beforeEach(() => {
@@ -67,7 +70,7 @@ beforeEach(() => {
 });
 
 /** Runs a script with one call for each word. Each letter is a row, and its own answer. */
-async function start(words: string, { bad, args = [], claimsAll = false, effect, ...fields }: Options = {}) {
+async function start(words: string, { bad, args = [], claimsAll = false, effect, pull, ...fields }: Options = {}) {
   const ended = { calls: '', said: '' };
   const replayed = new Map<number, string | null>();
   let opened = deferred<NodeMessage>();
@@ -99,7 +102,7 @@ async function start(words: string, { bad, args = [], claimsAll = false, effect,
     if (!isComplete) break;
     const blank = { lines: '', rowFiles: [], classes: {}, announced: 0, answered: [], failed: [], mutated: [] };
     const report = { type: 'rows', call, pulled: rows.length, ...blank } as const;
-    if (isLazy) await node.receive({ ...report, lines: rows.join('\n') }, new Uint8Array());
+    if (isLazy) await node.receive({ ...report, lines: rows.join('\n'), rowFiles: pull?.() ?? [] }, new Uint8Array());
     isComplete = !isRefused;
     const started = isRefused ? 0 : rows.indexOf(bad ?? '') + 1 || rows.length;
     const announced = claimsAll ? rows.length : started;
@@ -401,21 +404,83 @@ test('the last line names the age of replayed answers from one hour on', async (
   expect((await start('abc', AMEND)).said).toMatch(/Verified: .* up to 1h old/);
 });
 
-test('a call is mixed if a file that a replayed answer names was overwritten', async () => {
-  hoursAgo(1);
-  writeFileSync('a', 'first');
-  utimesSync('a', 1, 1);
-  await start('ab', { bad: 'x' });
-  expect(await start('ab', { bad: 'x' })).toEqual(ran('', 'Verified'));
-  writeFileSync('a', 'second');
-  expect((await start('ab')).said).toMatch(/Mixed: .*\/a, which was overwritten/);
+describe('a file that a replayed answer names', () => {
+  beforeEach(() => {
+    hoursAgo(1);
+    writeFileSync('a', 'first');
+    utimesSync('a', 1, 1);
+  });
+
+  test('may not be overwritten, until amend accepts it', async () => {
+    await start('ab', { bad: 'x' });
+    expect(await start('ab', { bad: 'x' })).toEqual(ran('', 'Verified'));
+    writeFileSync('a', 'second');
+    const { said } = await start('ab');
+    expect(said).toMatch(/\/a, which was overwritten since.*POLARIS_RERUN=amend or POLARIS_RERUN=again/);
+    expect(said).not.toContain('Verified');
+    hoursAgo(-1);
+    expect(await start('ab', { bad: 'x', ...AMEND })).toEqual(ran('', 'Verified'));
+    expect(await start('ab')).toEqual(ran('', 'Verified'));
+  });
+
+  test('may be an input that was copied again', async () => {
+    const rowFiles = [[0, resolve('a')]] as const;
+    hoursAgo(-1);
+    await start('ab', { bad: 'x', rowFiles });
+    writeFileSync('a', 'first');
+    utimesSync('a', new Date(Date.now() + HOUR_MS), new Date(Date.now() + HOUR_MS));
+    expect(await start('ab', { rowFiles })).toEqual(ran('', 'Verified'));
+  });
 });
 
-test('the last line says if a function names more files than are compared', async () => {
-  const paths = Array.from({ length: 200 }, (_, at) => resolve(String(at)));
-  for (const path of paths) writeFileSync(path, '');
-  await start('ab', { paths, bad: 'b' });
-  expect(await start('ab', { paths })).toEqual(ran('b', 'not compared'));
+describe('another setting', () => {
+  const [small, large] = [{ settings: { $MODEL: 'small' } }, { settings: { $MODEL: 'large' } }];
+
+  test.each<Options>([{}, LAZY, ONCE, { name: 'rows' }])('stops an unfinished call: %o', async (options) => {
+    await start('abc', { ...options, ...small, bad: 'c' });
+    expect(await start('abc', { ...options, ...large })).toEqual(ran('', '$MODEL has changed since'));
+    expect(await start('ab', { ...options, ...small })).toEqual(ran('', 'Verified'));
+  });
+
+  test('stops no call that has done no row', async () => {
+    await start('abc', { ...small, bad: 'a' });
+    expect(await start('abc', large)).toEqual(ran('abc', 'Verified'));
+  });
+
+  test('is not asked for again once a stored call has continued with it', async () => {
+    await start('abc', { ...large, bad: 'c' });
+    const folder = new RunFolder();
+    const store = new CallStore(resolve(folder.dataDirOf(folder.ids()[0]!), CALLS_DIR));
+    for (const record of store.records.values()) store.put(Object.assign(record, { mixed: ['$MODEL'] }));
+    expect(await start('abc', large)).toEqual(ran('c', 'earlier answers had another $MODEL'));
+  });
+});
+
+test('amend applies to a script of which a call has no record', async () => {
+  await start('ab', { bad: 'b' });
+  expect(await start('ab cd', { code: 'fixed', ...AMEND })).toEqual(ran('bcd'));
+  expect(await start('ab cd', AMEND)).toEqual(ran('abcd'));
+});
+
+test('another delivery is refused even with amend, unless no row is done', async () => {
+  await start('abc', { bad: 'a' });
+  expect(await start('abc', { ...ONCE, bad: 'c' })).toEqual(ran('abc'));
+  expect(await start('abc', AMEND)).toEqual(ran('', 'another delivery'));
+});
+
+test('a lazy call stops at a done row whose file the script has written with other content', async () => {
+  const source = (text: string): Options => ({
+    ...LAZY,
+    pull: () => {
+      writeFileSync('part', text);
+      return [[0, resolve('part')]];
+    },
+  });
+  hoursAgo(-1);
+  await start('abc', { ...source('old'), bad: 'b' });
+  hoursAgo(-2);
+  expect(await start('abc', { ...source('old'), bad: 'c' })).toEqual(ran('bc'));
+  expect(await start('abc', source('new'))).toEqual(ran('', 'part has changed since'));
 });
 
 const NORMALIZED: Normalized = { code: 'read', settings: {}, account: '', credentials: [], assigned: {}, folder: null };
@@ -460,7 +525,7 @@ describe('the last line', () => {
     );
   });
 
-  test('names a renewed token, and is mixed after a change of a token that is no credential', async () => {
+  test('names a renewed token, and a token that is no credential may not change', async () => {
     const tokens = (credential: string, end: string) => ({
       settings: { $API_TOKEN: credential.repeat(8), $EOS_TOKEN: end },
     });
@@ -468,9 +533,7 @@ describe('the last line', () => {
     expect(lastLine(await start('abc', { bad: 'c', ...tokens('b2', '</s>') }))).toContain(
       'done, 1 left; earlier answers had another $API_TOKEN.',
     );
-    expect(lastLine(await start('abc', tokens('b2', '<end>')))).toMatch(
-      /Mixed: .*, but earlier answers had another \$EOS_TOKEN;/,
-    );
+    expect(await start('abc', tokens('b2', '<end>'))).toEqual(ran('', '$EOS_TOKEN has changed'));
   });
 });
 
@@ -504,11 +567,21 @@ describe('the place where effects land', () => {
     expect(await start('abc', named('second.txt', 'errorLog'))).toEqual(ran('c', 'Verified'));
   });
 
-  test('an output per start, or an emptied one, makes a call mixed and repeats a finished one', async () => {
+  test('another or an emptied output stops an unfinished call, and repeats a finished one', async () => {
     await start('abc', { bad: 'b', ...appendingTo('1.txt') });
-    expect(await start('abc', { bad: 'z', ...appendingTo('2.txt') })).toEqual(ran('bc', 'Mixed'));
-    rmSync('2.txt');
-    expect(await start('abc', appendingTo('2.txt'))).toEqual(ran('abc', `another content of ${resolve('2.txt')}`));
+    expect(await start('abc', appendingTo('2.txt'))).toEqual(ran('', `another file than ${resolve('2.txt')}`));
+    expect(await start('abc', { bad: 'z', ...appendingTo('1.txt') })).toEqual(ran('bc', 'Verified'));
+    rmSync('1.txt');
+    expect(await start('abc', appendingTo('1.txt'))).toEqual(ran('abc', `${resolve('1.txt')} is gone`));
+  });
+
+  test.each([
+    ['log_returns.csv', ran('', 'log_returns.csv is gone')],
+    ['returns.log', ran('c', 'none ran twice (job')],
+  ])('an emptied table stops a call, and an emptied log does not: %s', async (file, expected) => {
+    await start('abc', { bad: 'c', ...appendingTo(file) });
+    rmSync(file);
+    expect(await start('abc', appendingTo(file))).toEqual(expected);
   });
 
   test('an output to which no row has written does not count', async () => {
@@ -517,8 +590,8 @@ describe('the place where effects land', () => {
   });
 
   test.each([
-    [{}, ran('ab', 'another content of $TMPDIR')],
-    [ONCE, ran('', 'content of $TMPDIR has changed')],
+    [{}, ran('ab', '$TMPDIR is gone')],
+    [ONCE, ran('', '$TMPDIR is gone')],
   ])('a finished call whose scratch folder was emptied runs again or asks: %o', async (options, expected) => {
     const scratch = resolve('../pbs.51[3].server');
     const assigned = { SLURM_JOB_ID: '471100', TMPDIR: scratch };
@@ -534,9 +607,31 @@ describe('the place where effects land', () => {
     mkdirSync(scratch);
     expect(await start('ab', job)).toEqual(expected);
   });
+
+  test.each([
+    ['data', true, ran('', '$TMPDIR is gone')],
+    ['litter', false, ran('c', 'none ran twice (job')],
+  ])(
+    'an unfinished call stops if its scratch folder has lost data, and not litter: %s',
+    async (_, isNamed, expected) => {
+      const TMPDIR = resolve('../scratch');
+      mkdirSync(TMPDIR);
+      vi.stubEnv('SLURM_JOB_ID', '471100');
+      vi.stubEnv('TMPDIR', TMPDIR);
+      onTestFinished(() => void vi.unstubAllEnvs());
+      const job = {
+        ...withConfig({}, { assigned: isNamed ? { TMPDIR } : {} }),
+        effect: (row: string) => writeFileSync(`${TMPDIR}/${row}`, row),
+      };
+      await start('abc', { bad: 'c', ...job });
+      rmSync(TMPDIR, { recursive: true });
+      mkdirSync(TMPDIR);
+      expect(await start('abc', job)).toEqual(expected);
+    },
+  );
 });
 
-test('a call is mixed if its scratch folder has other input, at any path, and not after a copy of the same', async () => {
+test('a call stops if its scratch folder has other input, at any path, and not after a copy of the same', async () => {
   const staging = (id: string, text: string): Options => {
     const TMPDIR = resolve(`../job.${id}`);
     mkdirSync(TMPDIR);
@@ -545,9 +640,7 @@ test('a call is mixed if its scratch folder has other input, at any path, and no
   };
   await start('abcd', { bad: 'b', ...staging('1', 'old') });
   expect((await start('abcd', { bad: 'c', ...staging('2', 'old') })).said).not.toContain('input');
-  expect(await start('abcd', staging('3', 'new'))).toEqual(
-    ran('cd', 'but earlier answers had another input in $TMPDIR'),
-  );
+  expect(await start('abcd', staging('3', 'new'))).toEqual(ran('', 'input in $TMPDIR has changed'));
 });
 
 describe('another file at the same path', () => {

@@ -40,7 +40,7 @@ def test_a_requeued_job_continues_with_a_new_token_and_no_other_account_gets_its
     run(project, TOKENS[0], SLURM_JOB_ID=IDS[0], BAD="2")
     second = run(project, TOKENS[1], SLURM_JOB_ID=IDS[1])
     assert (second.stdout, second.calls, "Mixed" in second.stderr) == ("[0, 1, 2]", ["2"], False), second
-    assert second.stderr.count("earlier answers had another credential") == 2, second
+    assert "earlier answers had another credential" in second.stderr.split("polaris: ")[-1], second
     assert all(name in second.stderr.split("polaris: ")[-1] for name in ("CONFIG.headers", "CONFIG.threads", "JOB")), second
     other = run(project, "c3" * 16, SLURM_JOB_ID=IDS[1])
     assert len(other.calls) == 3 or (other.stdout == "" and "changed" in other.stderr), other

@@ -3,6 +3,8 @@
 import pathlib
 import sys
 
+import pytest
+
 from polarisd._leaves import LeafSearch
 from polarisd._map.answer_files import AnswerFiles
 from polarisd._resumable import mentions
@@ -27,12 +29,12 @@ def test_a_limit_of_the_search_is_named_once_unless_it_hides_only_numbers():
         assert [files.check([answer]), files.check([answer])] == ["not compared: files that answers name, beyond 3 levels of 200 fields", None]
 
 
-def test_a_repaired_file_needs_no_choice_and_an_overwritten_one_is_named(project):
+def test_a_repaired_file_needs_no_choice_and_an_overwritten_one_does(project):
     project.write("""
         def read(number):
             called(number)
             int(open(f"scans/{number}.txt").read())
-            return f"part{number}", [[["deep"]]]
+            return f"part{number}"
         list(polarisd.resumable(ThreadPoolExecutor(1), parallel=1).map(read, range(2)))
     """)
     (project.folder / "scans").mkdir()
@@ -41,6 +43,26 @@ def test_a_repaired_file_needs_no_choice_and_an_overwritten_one_is_named(project
     project.run()
     for name in ("scans/1.txt", "part0"):
         (project.folder / name).write_text("2")
-    last = project.run()
-    assert (last.code, last.calls) == (0, ["1"]) and "/part0, which was overwritten" in last.stderr, last
-    assert "not compared: files that answers name, beyond 3 levels" in last.stderr, last
+    refused = project.run()
+    assert (refused.code, refused.calls) == (1, []) and "/part0, which was overwritten" in refused.stderr, refused
+    last = project.run(POLARIS_RERUN="amend")
+    assert (last.code, last.calls) == (0, ["1"]), last
+
+
+@pytest.mark.parametrize("buffersize", [None, 1])
+def test_no_answer_is_delivered_whose_file_was_overwritten(project, buffersize):
+    project.write(f"""
+        def speak(at):
+            with open(f"part{{at}}", "w") as part:
+                part.write("a")
+            return part.name
+        for name in polarisd.resumable(ThreadPoolExecutor(1), buffersize={buffersize}).map(speak, range(2)):
+            print(open(name).read(), end="")
+        sys.exit(3)
+    """)
+    project.run()
+    replayed = project.run()
+    assert (replayed.code, replayed.stdout) == (3, "aa"), replayed
+    (project.folder / "part0").write_text("b")
+    refused = project.run()
+    assert (refused.code, refused.stdout) == (1, "") and "/part0, which was overwritten" in refused.stderr, refused

@@ -60,6 +60,15 @@ def test_changed_code_and_partly_other_rows_need_a_choice(project):
     assert project.run().stdout == "[0, 2, 4, 6, 12, 10]"
 
 
+def test_another_variable_stops_an_unfinished_loop(project):
+    project.write(script().replace("return 2 * row", 'return os.environ["MODEL"]'))
+    project.run(BAD="4", MODEL="small")
+    refused = project.run(MODEL="large")
+    assert (refused.code, refused.calls) == (1, []), refused
+    assert "$MODEL has changed since. Set POLARIS_RERUN=amend or POLARIS_RERUN=again" in refused.stderr
+    assert project.run(MODEL="small").calls == ["4"]
+
+
 def test_a_terminal_is_asked(project):
     project.write(script())
     project.run(BAD="4")
@@ -258,7 +267,7 @@ def test_a_server_replays_no_finished_call(project):
 @pytest.mark.parametrize(
     ("setup", "effect", "rows", "said"),
     [
-        ("import random; random.seed(0)", "random.random()", "range(4)", "another state of the seeded random"),
+        ("import random; random.seed(0)", "random.random()", "range(4)", "the same numbers from the seeded random"),
         ("import random, sqlite3; db = sqlite3.connect('db')", "db.execute('select ?', [random.random()])", "range(4)", "Verified"),
         pytest.param(
             "import sqlite3; db = sqlite3.connect(''); db.execute('create table t(i)')",
@@ -267,9 +276,9 @@ def test_a_server_replays_no_finished_call(project):
             "changes db",
             marks=pytest.mark.nightly,
         ),
-        pytest.param("class Task: run = lambda self: 'old'", "row.run()", "[Task() for _ in range(4)]", "another class Task", marks=pytest.mark.nightly),
+        pytest.param("class Task: run = lambda self: 'old'", "row.run()", "[Task() for _ in range(4)]", "class Task has changed", marks=pytest.mark.nightly),
         pytest.param("os.system('rm -rf out; mkdir out')", "open(row, 'w')", "[f'out/{at}' for at in range(4)]", "/out is gone", marks=pytest.mark.nightly),
-        pytest.param("open('part', 'w').write(str(os.getpid()))", "open(row['path'])", "[{'path': 'part'}] * 4", "Mixed: 4 of 4", marks=pytest.mark.nightly),
+        pytest.param("open('part', 'w').write(str(os.getpid()))", "open(row['path'])", "[{'path': 'part'}] * 4", "/part has changed", marks=pytest.mark.nightly),
         pytest.param(
             "CONFIG = {'prompt': 'text'}; open('text', 'w').write('old')", "open(CONFIG['prompt'])", "range(4)", "/text has changed", marks=pytest.mark.nightly
         ),
@@ -305,13 +314,13 @@ sys.exit(1)
 
 
 @pytest.mark.nightly
-def test_a_lazy_call_names_a_changed_class_of_a_later_row_and_a_new_first_row(project):
+def test_a_lazy_call_stops_at_a_changed_class_of_a_later_row_and_names_a_new_first_row(project):
     project.write(LAZY)
     project.run()
     same = project.run().stderr
     assert "Verified" in same and "first row" not in same
     project.edit("10 * factor", "20 * factor")
-    assert "earlier answers had another class Late" in project.run().stderr
+    assert "class Late has changed" in project.run().stderr
     assert "did not have the first row" in project.run(FIRST="7").stderr
 
 
@@ -327,4 +336,4 @@ with polarisd.resumable(multiprocessing.pool.ThreadPool(2)) as pool:
 sys.exit(1)
 """)
     project.run()
-    assert "earlier answers had another effect on some rows" in project.run().stderr
+    assert "the function changes rows" in project.run().stderr

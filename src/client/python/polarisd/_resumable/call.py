@@ -322,8 +322,7 @@ class Call:
         self._publish_replayed(chunk.rows.stop - len(values), values)
 
     def _publish_replayed(self, start: int, values: list[Any]) -> None:
-        self.recorder.report_files(start, values)
-        self._publish(start, values)
+        self.recorder.check_files(start, values, lambda: self._publish(start, values))
 
     def _make_ready(self, end: int) -> None:
         while self._pulled and (count := end - self._pulled[0].rows.start) > 0:

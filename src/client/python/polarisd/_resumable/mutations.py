@@ -39,8 +39,6 @@ COMPARING_SHARE = 0.02
 """A full comparison takes at most this part of the time."""
 CHEAP_ROW_SECONDS = 0.001
 """The rows outside of the sample are compared too, unless their digests take longer than this."""
-RARE_CHANGE = "effect on some rows"
-"""This has the same meaning as in the protocol."""
 SAMPLING_BURST_SECONDS = 1.0
 """Sampling rows gets the same share of the time as comparing. This much unused time may be saved up for rows that start together."""
 SMALL_BYTES = 64 << 10
@@ -72,8 +70,7 @@ class Mutations:
         self._shared: list[tuple[str, Any, int, int | None]] = []
         self._samples: dict[int, str] = {}
         """The digests that the rows in progress had before their calls."""
-        self._sampled: set[int] = set()
-        self._are_rows_cheap, self._has_rare_change = True, False
+        self._are_rows_cheap = True
         self._connections: list[tuple[str, Any]] = []
         self._generators = {**identity.variables, **{name: sys.modules.get(name) for name in ("random", "numpy.random")}} if is_in_process else {}
         self.generators = _states_of(self._generators)
@@ -95,7 +92,6 @@ class Mutations:
         seconds = (time.thread_time() - began) / len(rows)
         self._are_rows_cheap = seconds < CHEAP_ROW_SECONDS
         if time.monotonic() >= self._sample_at:
-            self._sampled.add(start)
             self._sample_at = max(self._sample_at, time.monotonic() - SAMPLING_BURST_SECONDS) + seconds / COMPARING_SHARE
 
     def ended(self, start: int, rows: Sequence[Any], restored: set[int]) -> None:
@@ -105,14 +101,10 @@ class Mutations:
         """
         for number, line in enumerate(Digester(self._clients).lines(rows) if start in self._samples else (), start):
             if self._samples.pop(number, line) != line and number not in restored:
-                self._has_rare_change = True
-                if number in self._sampled:
-                    self._found["rows"] = None
-            self._sampled.discard(number)
+                self._found["rows"] = None
 
     def failed(self, number: int) -> None:
         self._samples.pop(number, None)
-        self._sampled.discard(number)
 
     def names(self, answered_count: int, *, is_last: bool) -> list[str]:
         """Returns the changed variables.
@@ -132,7 +124,7 @@ class Mutations:
         if self._found and not is_last:
             change = f"the function changes {next(iter(self._found))}, which a skipped row would not do"
             terminal.say_once(change, f"{change}, so a restart will ask whether to keep the answers. Return the data instead")
-        return list({**self._found, **growing}) + ([RARE_CHANGE] if self._has_rare_change else [])
+        return list({**self._found, **growing})
 
     def _has_only_connections(self, container: Any) -> bool:
         """Whether the container is the pool of a client, or has a connection for each thread."""

@@ -59,6 +59,9 @@ class Recorder:
         self._words: list[str] = []
         """The rows that have these words may settle the question."""
         self._search = LeafSearch()
+        self._unchecked: collections.deque[Callable[[], None]] = collections.deque()
+        """For each report whose `answerFiles` the node has not confirmed, the function that hands over its answers."""
+        self._is_unrecorded = False
         self._announced = self._answered_count = self._unsent_bytes = 0
         self._admitted_end = 0
         """No row from this number on has begun."""
@@ -94,7 +97,7 @@ class Recorder:
     def admit(self, rows: range, wanted_end: int) -> bool:
         """Returns whether the rows may begin now. @param wanted_end the rows up to here would begin with them"""
         gap_ms, now = self.permit["gapMs"], time.monotonic()
-        if gap_ms is None or now < self.due_at or self.is_stopped:
+        if gap_ms is None or now < self.due_at or self.is_stopped or self._unchecked:
             return False
         if rows.stop > self._announced:
             # A fast function gets a reserve, so that it needs no report for each chunk.
@@ -123,11 +126,14 @@ class Recorder:
         if self._unsent_bytes > UNSENT_BYTES_MAX:
             self._send()
 
-    def report_files(self, start: int, answers: Sequence[Any]) -> None:
-        """Reports the paths that replayed answers may name."""
-        if paths := self._search.paths(start, answers):
-            self.unsent["answerFiles"] += ((number, os.path.abspath(text)) for number, text in paths)
-            self.report(at_once=True)
+    def check_files(self, start: int, answers: Sequence[Any], publish: Callable[[], None]) -> None:
+        """Calls `publish` once the node has confirmed that no file which these replayed answers name was overwritten."""
+        paths = [] if self._is_unrecorded else self._search.paths(start, answers)
+        if not paths:
+            return publish()
+        self._unchecked.append(publish)
+        self.unsent["answerFiles"] += ((number, os.path.abspath(text)) for number, text in paths)
+        self.report(at_once=True)
 
     def report(self, at_once: bool = False) -> None:
         with self.lock:
@@ -161,6 +167,8 @@ class Recorder:
                 self.permit = message
             elif kind == "replay":
                 self.replays.append((message["rows"], body))
+            elif kind == "checked":
+                self._unchecked.popleft()()
             elif kind == "progress":
                 self.bar.draw(message["text"])
             elif kind == "say":
@@ -176,6 +184,8 @@ class Recorder:
                     self._changed(error)
                     self.close()
                 self.is_closed = kind != "ask"
+                while self._is_unrecorded and self._unchecked:
+                    self._unchecked.popleft()()
             self._changed(error)
             self.lock.notify_all()
 
@@ -190,6 +200,7 @@ class Recorder:
             return False
         say(f"polaris: {self._title}: Not recorded: {error['text']}. The loop goes on")
         self.permit = {"gapMs": 0, **permit, "matched": sys.maxsize, "claimed": sys.maxsize, "isReplayOver": True}
+        self._is_unrecorded = True
         return True
 
     def _ask(self, request: dict[str, Any], digests: bytes) -> str | None:
@@ -219,7 +230,6 @@ class Recorder:
             "announced": self._announced,
             "mutated": self._mutations.names(self._answered_count, is_last=is_last) if self._answered_count > 0 else [],
             "classes": dict(unsent["classes"]),
-            "isSearchCut": self._search.is_cut,
             "drawn": self._mutations.drawn,
             **{field: unsent[field] for field in ("rowFiles", "answerFiles", "answered", "failed", "died")},
         }

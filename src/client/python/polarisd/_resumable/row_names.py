@@ -55,15 +55,14 @@ class RowNames:
         self.first.classes |= classes
         return lines, class_digests(classes)
 
-    def files(self, rows: Sequence[Any], start: int) -> list[tuple[int, str, bool]]:
+    def files(self, rows: Sequence[Any], start: int) -> list[tuple[int, str]]:
         """Returns the files that the rows name. A text is a path if it begins with an entry of the working directory, or leads out of it."""
         found = []
         for number, row in enumerate(() if set(map(type, rows)) == {int} else self._work.arguments(rows), start):
             for part in _fields_of(row):
                 text = part if isinstance(part, str) else os.fsdecode(part) if isinstance(part, (PurePath, os.DirEntry)) else ""
                 if 0 < len(text) <= 1_000 and text.partition("/")[0] in self._entries and PATH.fullmatch(text):
-                    direct = _fields_of(row, 1) if isinstance(row, (dict, tuple, list)) else [row]
-                    found.append((number, os.path.abspath(text), all(part is not field for field in direct)))
+                    found.append((number, os.path.abspath(text)))
         return found
 
     def _checked(self, lines: list[str], digester: Digester) -> str:
