@@ -192,7 +192,7 @@ test('closures in a loop keep their own answers, and ask if only their order tel
   const { run } = project(`
     const { SIZES, OPAQUE } = process.env;
     for (const text of SIZES.split(' ')) {
-      const size = OPAQUE ? new Number(text) : Number(text);
+      const size = OPAQUE ? Object.create({ valueOf: () => Number(text) }) : Number(text);
       console.log(String(await map([1, 2], (row) => (called(row * size), row * size), { concurrency: 1 })));
     }`);
   await run({ SIZES: '10 100', CRASH: '200' });

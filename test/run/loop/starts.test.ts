@@ -116,7 +116,8 @@ async function start(words: string, { bad, args = [], claimsAll = false, effect,
       if (row !== bad) answers.add(at, Buffer.from(row));
     }
     const answerFiles = [...replayed].flatMap(([at, answer]) => (answer ? [[at, resolve(answer)] as const] : []));
-    await node.receive({ ...report, announced, answered: answers.rows, answerFiles }, answers.encode());
+    const failed = ended.calls.endsWith(bad ?? '\n') ? [[started - 1, 'bad row', true] as const] : [];
+    await node.receive({ ...report, announced, answered: answers.rows, answerFiles, failed }, answers.encode());
     await node.receive({ type: 'close', call, isComplete, unstarted: [[started, announced]] }, new Uint8Array());
     await closed.promise;
     if (!isComplete) break;
@@ -436,7 +437,7 @@ describe('a file that a replayed answer names', () => {
 describe('another setting', () => {
   const [small, large] = [{ settings: { $MODEL: 'small' } }, { settings: { $MODEL: 'large' } }];
 
-  test.each<Options>([{}, LAZY, ONCE, { name: 'rows' }])('stops an unfinished call: %o', async (options) => {
+  test.each<Options>([{}, LAZY, ONCE])('stops an unfinished call: %o', async (options) => {
     await start('abc', { ...options, ...small, bad: 'c' });
     expect(await start('abc', { ...options, ...large })).toEqual(ran('', '$MODEL has changed since'));
     expect(await start('ab', { ...options, ...small })).toEqual(ran('', 'Verified'));
@@ -531,7 +532,7 @@ describe('the last line', () => {
     });
     await start('abc', { bad: 'b', ...tokens('a1', '</s>') });
     expect(lastLine(await start('abc', { bad: 'c', ...tokens('b2', '</s>') }))).toContain(
-      'done, 1 left; earlier answers had another $API_TOKEN.',
+      'done, 1 failed; earlier answers had another $API_TOKEN.',
     );
     expect(await start('abc', tokens('b2', '<end>'))).toEqual(ran('', '$EOS_TOKEN has changed'));
   });
@@ -577,7 +578,7 @@ describe('the place where effects land', () => {
 
   test.each([
     ['log_returns.csv', ran('', 'log_returns.csv is gone')],
-    ['returns.log', ran('c', 'none ran twice (job')],
+    ['returns.log', ran('c', 'ran again (job')],
   ])('an emptied table stops a call, and an emptied log does not: %s', async (file, expected) => {
     await start('abc', { bad: 'c', ...appendingTo(file) });
     rmSync(file);
@@ -610,7 +611,7 @@ describe('the place where effects land', () => {
 
   test.each([
     ['data', true, ran('', '$TMPDIR is gone')],
-    ['litter', false, ran('c', 'none ran twice (job')],
+    ['litter', false, ran('c', 'ran again (job')],
   ])(
     'an unfinished call stops if its scratch folder has lost data, and not litter: %s',
     async (_, isNamed, expected) => {

@@ -4,7 +4,6 @@ import pathlib
 import sys
 
 import pytest
-
 from polarisd._leaves import LeafSearch
 from polarisd._map.answer_files import AnswerFiles
 from polarisd._resumable import mentions

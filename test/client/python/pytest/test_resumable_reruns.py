@@ -60,8 +60,9 @@ def test_changed_code_and_partly_other_rows_need_a_choice(project):
     assert project.run().stdout == "[0, 2, 4, 6, 12, 10]"
 
 
-def test_another_variable_stops_an_unfinished_loop(project):
-    project.write(script().replace("return 2 * row", 'return os.environ["MODEL"]'))
+@pytest.mark.parametrize("options", ["", pytest.param(", name='answers'", marks=pytest.mark.nightly)])
+def test_another_variable_stops_an_unfinished_loop(project, options):
+    project.write(script(options).replace("return 2 * row", 'return os.environ["MODEL"]'))
     project.run(BAD="4", MODEL="small")
     refused = project.run(MODEL="large")
     assert (refused.code, refused.calls) == (1, []), refused
@@ -133,7 +134,7 @@ def test_a_function_that_changes_the_memory_of_the_script_is_not_skipped_unasked
     """)
     assert f"the function changes {name}," in project.run(crash=3).stderr
     refused = project.run()
-    assert (refused.code, refused.calls) == (1, []) and f"the function changes {name}," in refused.stderr
+    assert (refused.code, refused.calls) == (1, []) and ("out.csv is gone" if name == "writer" else f"the function changes {name},") in refused.stderr
 
 
 @pytest.mark.nightly
@@ -221,7 +222,7 @@ def test_a_mapped_file_in_the_rows_needs_a_choice_only_if_the_function_writes_it
     project.write(f"""
         import joblib, numpy
         def visit(cells, row):
-            if row == 3 and os.environ.get("DOWN"):
+            if row == 3 and os.environ.get("down".upper()):
                 raise OSError("down")
             cells[row] += {is_written}
         cells = numpy.memmap("cells.bin", dtype="f8", shape=6, mode="w+")
@@ -278,7 +279,7 @@ def test_a_server_replays_no_finished_call(project):
         ),
         pytest.param("class Task: run = lambda self: 'old'", "row.run()", "[Task() for _ in range(4)]", "class Task has changed", marks=pytest.mark.nightly),
         pytest.param("os.system('rm -rf out; mkdir out')", "open(row, 'w')", "[f'out/{at}' for at in range(4)]", "/out is gone", marks=pytest.mark.nightly),
-        pytest.param("open('part', 'w').write(str(os.getpid()))", "open(row['path'])", "[{'path': 'part'}] * 4", "/part has changed", marks=pytest.mark.nightly),
+        pytest.param("open('part', 'w').write(str(os.getpid()))", "open(row['path'])", "[{'path': 'part'}] * 4", "part has changed", marks=pytest.mark.nightly),
         pytest.param(
             "CONFIG = {'prompt': 'text'}; open('text', 'w').write('old')", "open(CONFIG['prompt'])", "range(4)", "/text has changed", marks=pytest.mark.nightly
         ),

@@ -66,7 +66,7 @@ def test_only_an_at_most_once_loop_stops_when_its_node_is_lost(project, delivery
 
 
 @pytest.mark.nightly
-def test_another_variable_is_named_in_place_of_the_proof_and_gets_no_finished_answers(project):
+def test_another_variable_needs_amend_and_gets_no_finished_answers(project):
     project.write("""
         def ask(row):
             called(row)
@@ -75,8 +75,8 @@ def test_another_variable_is_named_in_place_of_the_proof_and_gets_no_finished_an
         sys.exit(1)
     """)
     project.run(crash=2)
-    mixed, other = project.run(MODEL="b"), project.run(MODEL="c")
-    assert mixed.stdout == "aabb" and "another $MODEL" in mixed.stderr and "Verified" not in mixed.stderr, mixed
+    amended, other = project.run(MODEL="b", POLARIS_RERUN="amend"), project.run(MODEL="c")
+    assert amended.stdout == "aabb" and "another $MODEL" in amended.stderr, amended
     assert other.stdout == "cccc" and "another $MODEL" in other.stderr, other
 
 
