@@ -144,6 +144,8 @@ describe('layers', () => {
     const upward = product
       .flatMap(importEdges)
       .filter(([from, to]) => layerOf(from) >= 0 && layerOf(to) > layerOf(from))
+      // A node runs the planner of the client for clients in other languages.
+      .filter(([from, to]) => !(from.startsWith('src/http/maps/') && to.startsWith('src/client/map/')))
       .map(([from, to]) => `${from} imports ${to}`);
     expect(upward).toEqual([]);
   });

@@ -41,6 +41,7 @@ import { SUBMIT_ROUTES } from './jobs/submit-route.ts';
 import { TABLE_COMPARISON_ROUTES } from './jobs/table-comparison.ts';
 import { VERIFY_ROUTES } from './jobs/verify.ts';
 import { NAMED_LIMIT_ROUTES } from './limits/named-limits.ts';
+import { MAP_PLAN_ROUTES } from './maps/map-plan.ts';
 import type { NodeMetrics } from './metrics/node-metrics.ts';
 import { NAMESPACE_ROUTES } from './namespaces/namespaces.ts';
 import type { Tag } from './openapi/document.ts';
@@ -106,6 +107,7 @@ export const ROUTES: readonly NodeRoute[] = [
     ...VERIFY_ROUTES,
     ...TABLE_COMPARISON_ROUTES,
     ...REUSE_ROUTES,
+    ...MAP_PLAN_ROUTES,
     ...FAILURES_ROUTES,
     ...where(hasOutput, LOGS_ROUTES),
     ...JOB_ACTION_ROUTES,

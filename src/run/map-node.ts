@@ -12,10 +12,12 @@ import { PolarisError } from '../base/errors.ts';
 import { SLOTS_MAX } from '../base/limits.ts';
 import { availableCores } from '../base/system/available-cores.ts';
 import { hasOtherCode, newestFirst } from '../client/rerun/previous-job.ts';
+import { isOver } from '../client/rerun/unread-result.ts';
 import type { Settings } from '../node/config.ts';
 import type { JobJson } from '../protocol/api/jobs.ts';
 import { plainText } from '../protocol/api/message-text.ts';
 import { runNameKey } from '../protocol/api/named-run.ts';
+import { hasSucceeded } from '../state/model/success.ts';
 import type { Watch } from '../worker/jobhost/function/opened-record.ts';
 import { keptHost } from '../worker/jobhost/node/kept-host.ts';
 import { ANY_FUNCTION } from '../worker/jobhost/protocol/code-entries.ts';
@@ -34,6 +36,8 @@ import { changedOpenedFiles, inheritOpenedFiles, type JobOfRun, watchOpenedFiles
 const SAID_LINES_MAX = 1_000;
 /** The script looks for set-aside jobs among this many, as it does on a cluster. */
 const OLDER_JOBS_MAX = 20;
+/** The mark of polarisd/_map/folder.py for a job whose answers were delivered. */
+const DELIVERED_SUFFIX = '.delivered';
 
 interface OpenRequest extends Pick<Watch, 'folders' | 'ignored'> {
   readonly id: string;
@@ -51,6 +55,8 @@ interface OpenRequest extends Pick<Watch, 'folders' | 'ignored'> {
   readonly pythonPath: string;
   readonly again: boolean;
   readonly reuses: boolean;
+  /** The call has `reuse`. */
+  readonly keepsAnswers?: boolean;
   readonly hasEffects: boolean;
   readonly isTemporary: boolean;
   /** These have the same meaning as the flags of `polaris run`. */
@@ -66,6 +72,7 @@ interface OpenRequest extends Pick<Watch, 'folders' | 'ignored'> {
 type MapRequest =
   | ({ readonly type: 'open' } & OpenRequest)
   | { readonly type: 'open-earlier'; readonly runId: string }
+  | { readonly type: 'newest'; readonly runId: string }
   | ({ readonly type: 'changed' } & JobOfRun)
   | { readonly type: 'inherit'; readonly from: JobOfRun; readonly to: JobOfRun; readonly accepted: readonly string[] }
   | ({ readonly type: 'scratch'; readonly reused?: JobJson['reused'] | null } & JobOfRun)
@@ -108,6 +115,8 @@ export class MapNode {
       case 'open-earlier':
         await this.#closeEarlier();
         return this.#openEarlier(run, request.runId);
+      case 'newest':
+        return this.#jobsOfOtherRuns((runId) => runId === request.runId);
       case 'changed':
         return changedOpenedFiles(request.runId, request.jobId);
       case 'inherit':
@@ -179,9 +188,7 @@ export class MapNode {
     const settings = this.#settingsOf(request.slots ?? undefined);
     const slots = Math.min(SLOTS_MAX, request.processes || settings.slots || availableCores());
     keptHost.expectPython(slots, folder.runsDir);
-    const [last] = folder.storedJobs(id);
-    const isOutdated =
-      last === undefined || hasOtherCode(last, request) || (await changedOpenedFiles(id, last.id)).length > 0;
+    const mayStartOver = !request.hasEffects && !(request.keepsAnswers ?? reuses) && name === null;
     const options = {
       id,
       folder,
@@ -192,7 +199,7 @@ export class MapNode {
       note: 'map',
       signal: this.#signal,
       ...(name === null ? { command } : { name }),
-      again: request.again || (isOutdated && !request.hasEffects && !reuses && name === null),
+      again: request.again || (mayStartOver && (await this.#isSpent(id, request))),
       jobType: ANY_FUNCTION,
       watch: (jobs: () => readonly JobJson[]) => watchScratch(this.#placeOf(id), request.assigned, jobs),
     };
@@ -211,8 +218,17 @@ export class MapNode {
     const previous = { earlier, older: older.slice(0, OLDER_JOBS_MAX), similar, removed: folder.tombstoneOf(command) };
     const found = { runId: id, runsDir: folder.runsDir, isNew, wasRemoved, ...previous };
     // The machines of `on` take far longer to start than this process. The Python package of 0.7.0 needs
-    // `watchesScratch`.
+    // `watchesScratch` and `wasRemoved`.
     return { ...folder.holderOf(id), ...found, isReusable: on.length === 0, watchesScratch: true };
+  }
+
+  /** Whether the call needs no job of the run, so that the run may be emptied. */
+  async #isSpent(runId: string, request: OpenRequest): Promise<boolean> {
+    const [last] = this.#folder.storedJobs(runId);
+    if (last === undefined) return true;
+    const mark = join(this.#folder.dirOf(runId), 'opened', `${last.id}${DELIVERED_SUFFIX}`);
+    if (isOver(last) || (existsSync(mark) && hasSucceeded(last))) return true;
+    return !request.reuses && (hasOtherCode(last, request) || (await changedOpenedFiles(runId, last.id)).length > 0);
   }
 
   #placeOf(runId: string): Place {

@@ -33,15 +33,17 @@ async function collect(answers: AsyncIterable<unknown>): Promise<{ answers: unkn
   }
 }
 
-test('each item has one answer, in order, also if that is nothing or a list; a finished call runs anew only on request', async () => {
+test('each item has one answer, in order, also if that is nothing or a list; a call whose answers were read runs anew', async () => {
   const code = join(project({ 'same.ts': 'export default async (item: unknown) => item;' }), 'same.ts');
   const items = [1, undefined, [], [{ a: 1 }, { a: 2 }], null, { b: 2n }, 'text', { point: 7, answer: 8 }];
   const jobs: string[] = [];
   const options = { parallel: 4, onJob: ({ id }: JobJson) => void jobs.push(id) };
-  for (const again of [false, false, true, false]) {
-    expect(await collect(connect().map(code, items, { ...options, again }))).toStrictEqual({ answers: items });
+  // This reader leaves early, so the next one gets the answers of its job.
+  await connect().map(code, items, options).next();
+  for (const more of [{}, {}, { reuse: true }, { again: true }]) {
+    expect(await collect(connect().map(code, items, { ...options, ...more }))).toStrictEqual({ answers: items });
   }
-  expect(jobs.map((id) => jobs.indexOf(id))).toEqual([0, 0, 2, 2]);
+  expect(jobs.map((id) => jobs.indexOf(id))).toEqual([0, 0, 2, 2, 4]);
   expect(await collect(connect().map(code, []))).toEqual({ answers: [] });
   expect((await collect(connect().map(code, [1, () => 1]))).thrown).toMatchObject({
     detail: expect.stringContaining('item 1 cannot be sent'),
@@ -128,6 +130,17 @@ test('a job that a retry gave other code belongs to the call with that code', as
   expect(jobs.map((id) => id === job)).toEqual([true, true, false]);
 });
 
+test('a finished at-most-once call is refused, and only one name adopts its answers', async () => {
+  const code = join(project({ 'f.js': 'export default () => crypto.randomUUID();' }), 'f.js');
+  const call = (more: MapItemsOptions = {}) =>
+    collect(connect().map(code, [1], { ...more, options: { delivery: 'at-most-once' }, onNotice: () => {} }));
+  const first = await call();
+  expect(String((await call()).thrown)).toMatch(/nothing ran.*again: true.*runName/);
+  expect([await call({ runName: 'monday' }), await call({ runName: 'monday' })]).toEqual([first, first]);
+  const others = [await call({ runName: 'tuesday' }), await call({ again: true })];
+  expect(new Set([first, ...others].flatMap(({ answers }) => answers)).size).toBe(3);
+});
+
 test('a dry run is refused', async () => {
   const { thrown } = await collect(connect().map('./f.js', [1], { options: { dryRun: true } }));
   expect(thrown).toMatchObject({ code: 'BAD_OPTION' });
@@ -140,20 +153,20 @@ test(
     const cwd = project({ 'f.py': 'def f(item): return item / item\n' });
     const program = `
 from pathlib import Path
-from polarisd import PolarisClient, mapping
+from polarisd import PolarisClient
 from polarisd._rerun.backend import Backend, Call
 from polarisd._rerun.call import CALL_LABEL, ROWS_LABEL
 from polarisd._rerun.driver import Driver
 from polarisd.code.archive import pack
 polaris, old = PolarisClient(${JSON.stringify(urls()[0])}), pack("f.py:f")
-def start(archive, **options):
+def start(archive, again=False, **options):
     fields = {"metadata": {"map": True, "python": "absent"}, "title": None, "labels": {}, "options": options}
-    return mapping.start(polaris, polaris._nodes, archive, ["0", "1"], fields, again=False, reuse=False, amend=False)
+    return Driver(Backend(Call(archive, ["0", "1"], fields, again, False, False, None), polaris)).start()
 id = start(old)
 assert {ROWS_LABEL, CALL_LABEL} <= set(polaris.show(id)["labels"])
 Path("f.py").write_text("def f(item): return 1")
 polaris.resume(id, code="f.py:f")
-assert start(pack("f.py:f")) == id != start(old)
+assert start(pack("f.py:f")) == id != start(old, again=True)
 class Paused:
     def resume(self, id): raise AssertionError("resumed")
 Driver(Backend(Call(old, ["0", "1"], {"metadata": {"map": True, "python": "absent"}, "options": {}}, False, False, False, None), Paused()))._continue({**polaris.show(id), "state": "paused", "reason": "by request"})
@@ -172,7 +185,7 @@ test('other code repeats no item of an at-most-once call, and a job that waits d
   write('old');
   await collect(client.map(file, ['a'], once));
   write('new');
-  await expect(client.map(file, ['a', 'b'], once).next()).rejects.toThrow(/has other code; nothing ran/);
+  await expect(client.map(file, ['a', 'b'], once).next()).rejects.toThrow(/its code has changed; nothing ran/);
   expect((await collect(client.map(file, ['a', 'b'], { ...once, amend: true }))).answers).toEqual(['olda', 'newb']);
 
   // No worker has the tag, so this job never ends.
@@ -204,9 +217,9 @@ test('a call that continues its job gives it new options, but no other delivery'
   expect(await call({ options: { maxAttempts: 7 } })).toMatchObject({ job });
   expect((await client.wait(job)).options.maxAttempts).toBe(7);
   const options = { delivery: 'at-most-once' } as const;
-  expect(String(await call({ options, amend: true }))).toContain('has the delivery at-least-once; nothing ran');
+  expect(String(await call({ options, amend: true }))).toContain('its delivery was at-least-once; nothing ran');
   await call({ options });
-  expect(notices).toEqual([`starting over, since job ${job} has the delivery at-least-once`]);
+  expect(notices).toEqual([`starting over, since its delivery was at-least-once (job ${job})`]);
 });
 
 test('an unfinished job takes another chunk size, and never answers for other params', async () => {
@@ -219,14 +232,15 @@ test('an unfinished job takes another chunk size, and never answers for other pa
       };`,
   });
   const [client, log] = [connect(), join(folder, 'calls')];
-  async function call(chunk: number, factor: number, options: MapItemsOptions['options'] = {}) {
+  async function call(chunk: number, factor: number, options: MapItemsOptions['options'] = {}, amend = false) {
     writeFileSync(log, '');
     const notices: string[] = [];
-    const given = { chunk, params: { log, factor }, amend: true, parallel: 1, options: { taskSize: 4, ...options } };
+    const given = { chunk, params: { log, factor }, amend, parallel: 1, options: { taskSize: 4, ...options } };
     const { answers, thrown } = await collect(
       client.map(join(folder, 'scale.js'), [1, 2, 3, 3], { ...given, onNotice: ({ text }) => notices.push(text) }),
     );
     if (thrown instanceof RowFailedError) await client.wait(thrown.job);
+    else if (thrown !== undefined) notices.push(String(thrown));
     return [answers.join(), readFileSync(log, 'utf8').trim(), ...notices];
   }
   expect(await call(1, 1)).toEqual(['1,2', '1 2 3 3']);
@@ -235,11 +249,11 @@ test('an unfinished job takes another chunk size, and never answers for other pa
     '3 3',
     expect.stringMatching(/keeps its requires, throttle$/),
   ]);
+  expect(await call(2, 2, {}, true)).toEqual(['', '', expect.stringMatching(/differs in params; nothing ran/)]);
   expect(await call(2, 2)).toEqual(['2,4,6,6', '12 33', expect.stringContaining('differs in params')]);
   expect(await call(2, 3)).toEqual(['3,6,9,9', '12 33']);
   expect(await call(2, 1)).toEqual(['1,2,3,3', '33']);
-  expect(await call(1, 1)).toEqual(['1,2,3,3', '']);
-  expect(await call(4, 1)).toEqual(['1,2,3,3', '1233', expect.stringMatching(/differs in chunk$/)]);
+  expect(await call(1, 1)).toEqual(['1,2', '1 2 3 3']);
 });
 
 test('a call with another chunk size joins a running job, unless it has other params', async () => {
@@ -277,12 +291,18 @@ for chunk in 1, 2:
   expect(runPython(cwd, program)).toBe('1 1 uncertain uncertain\n'.repeat(2));
 });
 
-test('a call whose last job was deleted needs again, even after an edit of a comment', async () => {
+test('an at-most-once call whose last job was deleted needs again, even after an edit of a comment', async () => {
   const folder = project({ 'half.ts': 'export default (item: number) => item / 2;' });
   const client = connect();
   const jobs: string[] = [];
   const call = (options: MapItemsOptions = {}, items = [2, 4]) =>
-    collect(client.map(join(folder, 'half.ts'), items, { ...options, onJob: ({ id }) => void jobs.push(id) }));
+    collect(
+      client.map(join(folder, 'half.ts'), items, {
+        options: { delivery: 'at-most-once' },
+        ...options,
+        onJob: ({ id }) => void jobs.push(id),
+      }),
+    );
   const REFUSED = { answers: [], thrown: { detail: expect.stringMatching(/last job was deleted.*again: true/) } };
   await call();
   await call({ again: true });
@@ -292,28 +312,62 @@ test('a call whose last job was deleted needs again, even after an edit of a com
   await client.deleteJob(jobs[0]!);
   writeFileSync(join(folder, 'half.ts'), '// Halves.\nexport default (item: number) => item / 2;');
   expect(await call()).toMatchObject(REFUSED);
-  expect([await call({ again: true }), await call(), await call({}, [6])]).toEqual([
-    { answers: [1, 2] },
-    { answers: [1, 2] },
-    { answers: [3] },
-  ]);
-  expect(jobs[3]).toBe(jobs[2]);
+  expect([await call({ again: true }), await call({}, [6])]).toEqual([{ answers: [1, 2] }, { answers: [3] }]);
+  await call({ options: {} });
+  await client.deleteJob(jobs.at(-1)!);
+  expect(await call({ options: {} })).toEqual({ answers: [1, 2] });
 });
 
-test('in Python, again runs all rows right after the last answer of the same call', needs('python3'), () => {
+test('in Python, a call runs all rows right after the last answer of the same call', needs('python3'), () => {
   // The last answer arrives a moment before its job ends, and about one call in five falls into that moment.
   const script = `import sys, polarisd
 client = polarisd.PolarisClient(sys.argv[1])
-print(len({answer for _ in range(20) for answer in client.map("./fresh.py:fresh", [1], again=True)}))`;
+print(len({answer for _ in range(20) for answer in client.map("./fresh.py:fresh", [1])}))`;
   const cwd = project({ 'fresh.py': 'import uuid\ndef fresh(item): return uuid.uuid4().hex\n' });
   expect(runPython(cwd, script, ...urls())).toBe('20\n');
 });
+
+test('in Python, only a script that fails keeps the answers that it has read', needs('python3'), () => {
+  const script = `import sys, polarisd
+print(*polarisd.PolarisClient(sys.argv[1]).map("./fresh.py:fresh", [1]), flush=True)
+if sys.argv[2] == "fails": raise KeyError`;
+  const cwd = project({ 'fresh.py': 'import uuid\ndef fresh(item): return uuid.uuid4().hex\n' });
+  const answers = ['fails', 'ends', 'ends'].map((end) => {
+    try {
+      return runPython(cwd, script, ...urls(), end);
+    } catch (thrown) {
+      return (thrown as { stdout: string }).stdout;
+    }
+  });
+  expect(answers.map((answer) => answers.indexOf(answer))).toEqual([0, 0, 2]);
+});
+
+test(
+  'in Python, a node without the route for plans needs an upgrade, and a job in doubt raises',
+  needs('python3'),
+  () => {
+    const script = `import sys, polarisd
+client = polarisd.PolarisClient(sys.argv[1])
+send = client._nodes.call
+def outdated(method, path, *more, **named): return send(method, path.replace("maps/plan", "absent"), *more, **named)
+def doubting(method, path, *more, **named):
+    answer = send(method, path, *more, **named)
+    if method != "GET" or path.count("/") != 3 or answer.json()["state"] != "done": return answer
+    job = {**answer.json(), "succeeded": False, "flaws": ["a doubt"]}
+    return type("Answer", (), {"json": lambda: job})
+for client._nodes.call in outdated, doubting:
+    try: list(client.map("./same.py:same", [1]))
+    except polarisd.PolarisError as error: print(error)`;
+    const output = runPython(project({ 'same.py': 'def same(item): return item\n' }), script, ...urls());
+    expect(output).toMatch(/needs an upgrade.*\n.*has not succeeded: a doubt/);
+  },
+);
 
 test('Python deletes jobs by a label, and its map then needs again', nightly(needs('python3')), () => {
   const script = `import sys, polarisd
 client = polarisd.PolarisClient(sys.argv[1])
 def call(rows=(1, 2), **more):
-    try: return list(client.map("./double.py:double", rows, labels={"case": "deleted"}, **more))
+    try: return list(client.map("./double.py:double", rows, labels={"case": "deleted"}, options={"delivery": "at-most-once"}, **more))
     except polarisd.PolarisError as error: return error.detail
 def refusal(**selection):
     try: client.act_on_jobs("delete", **selection)
@@ -326,7 +380,7 @@ assert [refusal(labels={}), refusal(ids="ab"), refusal(labels={"case": "other"})
 assert client.act_on_jobs("cancel", labels={"case": "deleted"}) == []
 assert len(client.act_on_jobs("delete", labels={"case": "deleted"})) == 1
 assert "last job was deleted" in call()
-assert call(again=True) == call() == [2, 4]
+assert call(again=True) == [2, 4]
 print("passed")`;
   const cwd = project({ 'double.py': 'def double(item): return 2 * item\n' });
   expect(runPython(cwd, script, ...urls())).toBe('passed\n');

@@ -113,7 +113,7 @@ except KeyboardInterrupt: pass
 sys.setprofile(None)`,
     }));
 
-  test('starts over, and says why, after a change of anything that the function has used', () =>
+  test('with reuse starts over, and says why, after a change of anything that the function has used', () =>
     passes({
       'app/work.py': `import importlib, os
 def f(name):
@@ -123,7 +123,7 @@ def f(name):
       'main.py': `import os
 from tools import *
 os.chdir("app")
-call = lambda: run("work.py:f", ["one"])
+call = lambda: run("work.py:f", ["one"], reuse=True)
 check(call(), ["abc"], ["one"], "")
 write("stranger.py", "1")
 check(call(), ["abc"], [], "stored answers")
@@ -131,6 +131,30 @@ for path, text in ("late.py", "A = 'AA'"), ("../model", "B"), ("in/one", "C"): w
 check(call(), ["AABC"], ["one"], "starting over, since ../model, in/one, late.py have changed")
 write("work.py", "def f(name): return 1")
 check(call(), [1], [], "starting over, since its code has changed")`,
+    }));
+
+  test('gets new answers each time that it repeats a map, and its run does not grow', () =>
+    passes({
+      'work.py': 'import uuid\ndef f(n): return uuid.uuid4().hex',
+      'main.py': `import glob
+from tools import *
+calls = [run("work.py:f", [1]) for _ in range(12)]
+assert len({answer for [answer], _, _ in calls}) == 12 and {said for _, _, said in calls} == {""}, calls
+assert len(glob.glob(".polaris/runs/*/opened/*.delivered")) < 10`,
+    }));
+
+  test('is refused a finished at-most-once map, whose answers only one name adopts', () =>
+    passes({
+      'work.py': 'def f(n): return print(n) or n',
+      'main.py': `import subprocess
+from tools import *
+call = lambda **more: run("work.py:f", [1], options={"delivery": "at-most-once"}, **more)
+check(call(), [1], ["1"], "")
+assert "Pass again=True to run all rows, or a run_name" in refusal(call)
+check(call(run_name="monday"), [1], [], "keep their answers")
+check(call(run_name="tuesday"), [1], ["1"], "")
+subprocess.run(["polaris", "runs", "remove", "--all"], check=True)
+assert "again=True" in refusal(call)`,
     }));
 
   test('gets failed rows with their tracebacks, and runs only what was repaired or added', () =>
@@ -169,11 +193,18 @@ check(call([1, 2], options=once), [6, 3], ["1", "2"], "")`,
     }),
   );
 
-  test('says that a file of a replayed answer was overwritten', nightly(), () =>
+  test('raises if a file of a replayed answer was overwritten, unless it has asked for the answers', nightly(), () =>
     passes({
-      'work.py': 'def f(text):\n    with open("part", "w") as file: file.write(text)\n    return "part"',
+      'work.py':
+        'def f(text):\n    text += ""\n    with open("part", "w") as file: file.write(text)\n    return "part"',
       'main.py': `from tools import *
-assert ["Mixed" in run("work.py:f", [text])[2] for text in "aaba"] == [False, False, False, True]`,
+call = lambda **more: run("work.py:f", ["a", 1], return_exceptions=True, **more)
+call()
+assert "overwritten" not in call()[2]
+write("part", "b")
+assert "'part', which was overwritten since. Pass amend=True" in refusal(call)
+write("part", "c")
+assert "overwritten" in call(amend=True)[2]`,
     }),
   );
 
@@ -184,14 +215,15 @@ assert ["Mixed" in run("work.py:f", [text])[2] for text in "aaba"] == [False, Fa
     assert rows != [3]
     return [row * factor for row in rows]`,
       'main.py': `from tools import *
-def call(chunk, factor, **more):
+def call(chunk, factor, amend=False, **more):
     options = {"maxAttempts": 1, "taskSize": 4, **more}
-    return run("work.py:f", [1, 2, 3, 3], chunk=chunk, params={"factor": factor}, options=options, amend=True, return_exceptions=True)
+    return run("work.py:f", [1, 2, 3, 3], chunk=chunk, params={"factor": factor}, options=options, amend=amend, return_exceptions=True)
 call(1, 1)
 assert "keeps its requires, throttle\\n" in call(1, 1, requires=["gpu"], throttle={"kind": "command", "command": ["true"]})[2]
+assert "differs in params; nothing ran" in refusal(lambda: call(2, 2, amend=True))
 check(call(2, 2), [2, 4, 6, 6], ["12", "33"], "differs in params")
 check(call(2, 1), [1, 2, 3, 3], ["33"], "keep their answers")
-check(call(1, 1), [1, 2, 3, 3], [], "keep their answers")`,
+assert call(1, 1)[1] == ["1", "2", "3", "3"]`,
     }),
   );
 
@@ -360,9 +392,9 @@ f = lambda n: print(n) or K * n
 check(run(f, [1]), [2], ["1"], "unless it has a name=")
 assert os.listdir(".polaris/runs") == []
 check(run(f, [1], name="n"), [2], ["1"], "")
-check(run(f, [1], name="n"), [2], [], "found by its name")
+check(run(f, [1], name="n", reuse=True), [2], [], "found by its name")
 K = 3
-check(run(f, [1], name="n"), [3], ["1"], "since K has changed")`),
+check(run(f, [1], name="n", reuse=True), [3], ["1"], "since K has changed")`),
   );
 
   // The gate replaces a model in run/opened-files.test.ts.

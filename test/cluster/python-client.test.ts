@@ -178,7 +178,7 @@ if __name__ == "__main__":
     assert polaris.wait(failed.job)["state"] == "failed"
     open("repaired", "w").close()
     os.remove("calls")
-    assert repr(list(call())) == repr(ROWS) and list(call()) == ROWS
+    assert repr(list(call())) == repr(ROWS) and list(call(reuse=True)) == ROWS
     assert open("calls").read() == "crash\\n"
     assert list(call(ROWS[:5], chunk=2)) == ROWS[:5]
     assert len(polaris.list(name="./program.py:echo")) == 2`);

@@ -1,14 +1,19 @@
 /**
  * Reads the answers of a `map` in order, and finds out why an item has none.
  *
- * Invariant: the answer at an index is that of the item at this index. Where it is missing, the call throws.
+ * Invariants:
+ * - The answer at an index is that of the item at this index. Where it is missing, the call throws.
+ * - The last answer is yielded only if the job has succeeded, and the run is over by then.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/failures/expected-errors.ts';
 import { CLIENT_RETRY_MS_MAX } from '../../base/limits.ts';
 import { abridged } from '../../base/text/cut-text.ts';
 import { decodeValue } from '../../jobtype/code/map-values.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isUnverified } from '../../state/model/success.ts';
+import { markDelivered } from '../rerun/unread-result.ts';
 import type { MapClient } from './map-call.ts';
 
 /** Maximum characters of an item in an error message, so that it fits on one line. */
@@ -49,13 +54,27 @@ export async function* answersOf(
       for (let row = 0; row < batch.numRows; row++, next++) {
         signal?.throwIfAborted();
         if (Number(points?.get(row)) !== next) throw await whyMissing(client, id, next, texts);
-        yield decodeValue(answers?.get(row));
+        const answer = decodeValue(answers?.get(row));
+        // A reader that knows the number of items never asks for the end.
+        if (next === texts.length - 1) await endRun(client, id, signal);
+        yield answer;
       }
     }
   } finally {
     left.abort();
   }
   if (next < texts.length) throw await whyMissing(client, id, next, texts);
+}
+
+/** Waits for the job's end, which follows its last answer, since the next call would join a job that still runs. */
+async function endRun(client: MapClient, id: string, signal: AbortSignal | undefined): Promise<void> {
+  const job = await client.wait(id, { untilStalled: true, ...(signal && { signal }) });
+  if (isUnverified(job)) {
+    const why = `job ${id} is done, but has not succeeded: ${job.flaws?.join('; ') ?? `see polaris job show ${id}`}`;
+    throw new PolarisError('WRONG_STATE', `${why}\nPass again: true to run all items`);
+  }
+  // The job has the label if it was submitted with another token, or to a node that is not upgraded yet.
+  await markDelivered(client, job).catch(unless('FORBIDDEN'));
 }
 
 /**

@@ -19,14 +19,8 @@ import type { Controls, Settings } from '../../state/model/job-types.ts';
 import type { CodeOptions } from '../code/code-source.ts';
 import type { SubmitOptions, SubmitRequest, WithCode } from '../submit/submit-options.ts';
 
-/**
- * Maximum job ids that a call tries. An id is used up by each of the call's jobs that was deleted or had its code
- * replaced, and by each other namespace that made the same call.
- */
+/** Maximum job ids that a call tries. An id is used up by each other namespace that made the same call. */
 export const MAP_IDS_MAX = 1_000;
-
-/** Label with the id of the previous job of the call, if this one has started over because its items differ. */
-export const PREVIOUS_LABEL = 'map-previous';
 
 export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
   /** The function gets lists of at most this many items, and returns one answer for each. */
@@ -44,10 +38,7 @@ export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
   readonly title?: string;
   /** An item that is done under this name does not run again, and every other item does. */
   readonly runName?: string;
-  /**
-   * Run all items from scratch. Without `runName`, a job of the same call is continued instead if it is paused, or
-   * still has items to run.
-   */
+  /** Run all items from scratch. */
   readonly again?: boolean;
   /** Run only the items that the last call with this code, these params and this title has not done. */
   readonly reuse?: boolean;
@@ -72,7 +63,7 @@ export interface MapNotice {
    * - `started-over`: its answers are dropped.
    * - `amended`: its answers are kept despite a change.
    * - `options-kept`: it cannot take some of the new options.
-   * - `old-answers`: it is continued, and began at least an hour ago.
+   * - `old-answers`: its answers are kept, and it began at least an hour ago.
    * - `stored`: nothing runs.
    * - `other-items`: all items run, and the previous call is not known to have done any.
    */
@@ -102,14 +93,14 @@ export interface MapClient {
   show(id: string): Promise<JobJson>;
   retry(id: string): Promise<JobJson>;
   resume(id: string): Promise<JobJson>;
-  label(id: string, changes: { labels: Labels }): Promise<JobJson>;
+  label(id: string, changes: { labels: { readonly [name: string]: string | null } }): Promise<JobJson>;
   pause(id: string): Promise<JobJson>;
   cancel(id: string): Promise<JobJson>;
   set(id: string, options: Partial<Controls & Settings>, metadata?: Fields): Promise<JobJson>;
   failures(id: string, options: { range: RangeJson }): Promise<FailuresJson>;
   wait(
     id: string,
-    options: { untilStalled: true; onLook: (job: JobJson) => Promise<void>; signal: AbortSignal },
+    options: { untilStalled: true; onLook?: (job: JobJson) => Promise<void>; signal?: AbortSignal },
   ): Promise<JobJson>;
 }
 
@@ -138,6 +129,11 @@ export function itemsLabel(call: MapCall): { readonly map: string } {
  */
 export function workLabel(call: MapCall): Labels {
   return { 'map-work': itemsDigest(call, canonicalJson([call.code.manifest.label, call.options.title ?? null])) };
+}
+
+/** Returns the name of the dataset with the items. */
+export function inputName({ code }: MapCall, itemsKey: string): string {
+  return `map-${itemsKey}-${code.version.slice(0, 16)}`;
 }
 
 export function hasLabels(labels: Labels): (job: JobJson) => boolean {

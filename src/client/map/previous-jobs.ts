@@ -1,191 +1,205 @@
 /**
- * Gathers the facts for the planner: the previous jobs of a call of `map`, and how the call differs from each.
- * polarisd/_rerun/previous.py does the same for Python.
+ * Selects the facts for the planner from the previous jobs of a call of `map`.
  */
 
-import { keysOfMap } from '../../protocol/api/deletion-marks.ts';
-import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { isContinuable } from '../../protocol/api/reuse.ts';
-import { canonicalJson } from '../../state/model/job-spec.ts';
-import { wasDeleted, wasLatestDeleted } from '../rerun/deleted-job.ts';
+import { hasEffects, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
+import { hasSucceeded } from '../../state/model/success.ts';
 import type { Change, Facts } from '../rerun/facts.ts';
 import { namedFacts } from '../rerun/named-run.ts';
-import { hasOtherCode, type KnownJob, knownJob, needsWork } from '../rerun/previous-job.ts';
+import { type KnownJob, knownJob, needsWork } from '../rerun/previous-job.ts';
 import { ASIDE_JOBS_MAX, beforeInterrupted, unfinishedAside } from '../rerun/set-aside.ts';
-import {
-  callLabel,
-  deliveryOf,
-  hasLabels,
-  type MapCall,
-  type MapClient,
-  PREVIOUS_LABEL,
-  workLabel,
-} from './map-call.ts';
-
-/** Maximum jobs of a call to list. Beside the latest job, only those that run or are set aside matter. */
-const CALLS_SEEN = 20;
+import { isOver } from '../rerun/unread-result.ts';
+import { ADOPTER_LABEL, type FoundJob, type MapComparer, type MapHistory, PREVIOUS_LABEL } from './map-history.ts';
 
 export interface MapFacts extends Facts<KnownJob> {
   /**
-   * The latest job over these items, if it stopped with rows left and differs in fields such as `params`. It only
-   * causes a notice, even with `amend`: a repair looks just like the next step of a parameter sweep, which must not
-   * inherit these answers.
+   * The latest job over these items, if it stopped with rows left and differs in fields such as `params`. A repair
+   * looks just like the next step of a parameter sweep, which must not inherit these answers.
    */
   readonly otherCall?: KnownJob | undefined;
 }
 
-/** @param sameItems the jobs whose label `map` is `digest`, the newest first */
-export async function unnamedFacts(
-  client: MapClient,
-  call: MapCall,
-  digest: string,
-  sameItems: readonly JobJson[],
-): Promise<MapFacts> {
-  // A job with the present code comes first, so that undoing an edit continues it.
-  const withCode = sameItems.find((job) => !hasOtherCode(job, call.code));
-  const found = withCode ?? sameItems.find(hasLabels(callLabel(call)));
-  const own = found === undefined ? null : knownJob(found, codeChanges(call, found));
+type Call = MapHistory & Pick<MapComparer, 'changesOf'>;
+
+export function factsOf(call: Call): Promise<MapFacts> {
+  return call.runName === null ? unnamedFacts(call) : factsUnderName(call);
+}
+
+async function unnamedFacts(call: Call): Promise<MapFacts> {
+  const found = ownJob(call);
+  if (call.again) return { ...factsWithoutJobs(call), own: found ? jobOf(found.json, []) : null };
+  // The removed job may have replaced any job that is left.
+  if (call.isRemoved) {
+    return { ...factsWithoutJobs(call), isLatestRemoved: call.reuse || deliveryOf(call) !== 'at-least-once' };
+  }
+  const own = found ? await compared(call, found) : null;
+  if (!own?.isOver || own.hasEffects || call.reuse) return factsBeside(call, own);
+  // A run that is over must not hide the unfinished one that has followed it.
+  const isLater = ({ json }: FoundJob): boolean => json.createdAt > own.createdAt;
+  const later = { ...call, sameCall: call.sameCall.filter(isLater), sameWork: call.sameWork.filter(isLater) };
+  const isOpen = ({ json, isSameCall }: FoundJob): boolean => isSameCall && isContinuable(json);
+  const isFollowed = later.sameCall.some(isOpen) || later.sameWork.some(isOpen);
+  return isFollowed ? factsBeside(later, null) : { ...factsWithoutJobs(call), own };
+}
+
+/**
+ * Returns the job over the same items. One with the present code comes first, so that undoing an edit continues it,
+ * unless a later run has ended well.
+ */
+function ownJob({ sameItems, callKey, reuse }: MapHistory): FoundJob | undefined {
+  const ofCall = sameItems.filter(({ json }) => json.labels['map-call'] === callKey);
+  const withCode = sameItems.find(({ hasCode }) => hasCode);
+  if (withCode === undefined || reuse) return withCode ?? ofCall[0];
+  // A folder cancels the paused jobs of a run as soon as another one is done.
+  const hasEnded = withCode.json.state === 'cancelled' ? hasSucceeded : isOver;
+  const isReplaced = ofCall.some(({ json }) => json.createdAt > withCode.json.createdAt && hasEnded(json));
+  return isReplaced ? ofCall[0] : withCode;
+}
+
+async function factsBeside(call: Call, own: KnownJob | null): Promise<MapFacts> {
   const facts = { ...factsWithoutJobs(call), own };
-  if (facts.again) return facts;
-  const keys = keysOfMap(digest, [call.code.version, call.code.fingerprint]);
-  const isDeleted = (await wasDeleted(client, keys, withCode)) || (facts.reuse && (await lacksLatest(client, call)));
-  if (isDeleted) return { ...facts, isLatestRemoved: true };
-  const isUsable = own?.changes.length === 0 && own.state !== 'cancelled' && !own.isHandedOver;
-  if (isUsable && (!facts.reuse || own.state === 'running')) return facts;
+  const isUnchanged = own?.changes.every(({ kind }) => kind === 'objects') === true;
+  const isUsable = isUnchanged && own.state !== 'cancelled' && !own.isHandedOver;
+  if (isUsable && (!call.reuse || own.state === 'running')) return facts;
   if (isUsable && own.state === 'paused') {
-    const before = beforeInterrupted(await jobsOfCall(client, call), own.json, previousOf);
-    const aside = before.map((job) => asideJob(call, job));
+    const aside = await asideOf(call, beforeInterrupted(jobsOfCall(call), own.json, previousOf));
     return aside.length === 0 ? facts : { ...facts, otherRows: [{ ...own, isLatest: true }, ...aside] };
   }
-  const [otherRows, similar] = await Promise.all([
-    laterJobs(client, call, own),
-    isUsable ? [] : client.list({ limit: CALLS_SEEN, labels: workLabel(call) }),
-  ]);
-  const sameCall = similar.filter((job) => job.continuedBy === undefined && isSameCall(call, job));
-  const resized = sameCall.find((job) => job.options.delivery === deliveryOf(call));
-  if (resized !== undefined && replacesOwn(resized, own, otherRows)) {
-    return { ...facts, own: knownJob(resized, codeChanges(call, resized)) };
+  const otherRows = await laterJobs(call, own);
+  const similar = isUsable ? [] : call.sameWork;
+  const sameCall = similar.filter(({ json, isSameCall }) => json.continuedBy === undefined && isSameCall);
+  const resized = sameCall.find(({ json }) => json.options.delivery === deliveryOf(call));
+  if (resized !== undefined && replacesOwn(resized.json, own, otherRows)) {
+    return { ...facts, own: await compared(call, resized) };
   }
   if (own === null) {
-    return { ...facts, otherRows, otherFields: otherOptions(call, sameCall), otherCall: otherCall(call, similar[0]) };
+    const other = otherCall(similar[0]);
+    const otherFields = [...otherOptions(call, sameCall), ...(other !== undefined && call.amend ? [other] : [])];
+    return { ...facts, otherRows, otherFields, otherCall: other };
   }
   // An outdated job over these items must not hide a later one that they may repair.
   const mayRepair = otherRows.some((job) => job.isLatest && job.changes.length === 0 && isContinuable(job.json));
-  const isHidden = mayRepair && !isUsable && !own.isHandedOver && !own.hasEffects && !facts.amend;
+  const isHidden = mayRepair && !isUsable && !own.isHandedOver && !own.hasEffects && !call.amend;
   return { ...facts, own: isHidden ? null : own, otherRows };
 }
 
-/** @param rows the digest of the items */
-export function factsUnderName(call: MapCall, newest: JobJson | null, rows: string): Facts<KnownJob> {
-  const job = newest && knownJob(newest, [...fieldChanges(call, newest), ...codeChanges(call, newest)]);
-  return { ...factsWithoutJobs(call), ...namedFacts(job, rows) };
+async function factsUnderName(call: Call): Promise<MapFacts> {
+  const { newest, again, itemsKey } = call;
+  const facts = { ...factsWithoutJobs(call), isNamed: true };
+  if (newest === null) return { ...facts, otherRows: again ? [] : await adoptable(call) };
+  const changes = again ? [] : [...fieldChanges(call, newest), ...(await call.changesOf(newest))];
+  return { ...facts, ...namedFacts(jobOf(newest.json, changes), itemsKey) };
 }
 
-function factsWithoutJobs({ options: { again = false, amend = false, reuse = false } }: MapCall): Facts<KnownJob> {
-  const flags = { again, amend, reuse, isNamed: false, canReuse: true };
-  return { ...flags, own: null, otherFields: [], otherRows: [] };
+/** Returns the job of the same call without a name. Only one name adopts it, so the name of the next day runs all rows. */
+async function adoptable(call: Call): Promise<KnownJob[]> {
+  const found = ownJob(call);
+  if (found === undefined || found.json.continuedBy !== undefined) return [];
+  if ((found.json.labels[ADOPTER_LABEL] ?? call.runName) !== call.runName) return [];
+  const job = jobOf(found.json, await call.changesOf(found));
+  return job.isOver && job.changes.length > 0 && !job.hasEffects && !call.amend ? [] : [job];
 }
 
-async function lacksLatest(client: MapClient, call: MapCall): Promise<boolean> {
-  const labels = callLabel(call);
-  const [latest] = await client.list({ limit: 1, labels });
-  return wasLatestDeleted(client, labels['map-call'], latest);
+function factsWithoutJobs({ again, amend, reuse }: MapHistory): Facts<KnownJob> {
+  return { again, amend, reuse, isNamed: false, canReuse: true, own: null, otherFields: [], otherRows: [] };
+}
+
+function deliveryOf({ delivery }: MapHistory): string {
+  return delivery ?? 'at-least-once';
+}
+
+/** A client pauses the jobs of a folder that no process works on, so another caller may wait for any running job. */
+function jobOf(json: JobJson, changes: readonly Change[]): KnownJob {
+  return { ...knownJob(json, changes), isBusy: needsWork(json) };
+}
+
+/** Comparing the files of a job may hash a large model, so that is done only if its answers may be kept. */
+async function compared(call: Call, job: FoundJob): Promise<KnownJob> {
+  const mayBeKept = !isOver(job.json) || call.reuse || hasEffects(job.json);
+  return jobOf(job.json, mayBeKept ? await call.changesOf(job) : []);
 }
 
 /** Returns the latest job of the call that is not running, those that were started after it, and those set aside. */
-async function laterJobs(client: MapClient, call: MapCall, own: KnownJob | null): Promise<KnownJob[]> {
+async function laterJobs(call: Call, own: KnownJob | null): Promise<KnownJob[]> {
   const running: KnownJob[] = [];
-  const jobs = await jobsOfCall(client, call);
-  for (const json of jobs) {
+  for (const found of call.sameCall) {
     // A job that was handed over still has its answers if its successor is gone.
-    if (own !== null && !own.isHandedOver && json.createdAt <= own.createdAt) break;
-    const job = jobOfOtherItems(call, json);
-    if (job.state !== 'running') return [{ ...job, isLatest: true }, ...running, ...asideJobs(call, jobs, json, own)];
+    if (own !== null && !own.isHandedOver && found.json.createdAt <= own.createdAt) break;
+    const job = await jobOfOtherItems(call, found);
+    if (job.state !== 'running') return [{ ...job, isLatest: true }, ...running, ...(await asideJobs(call, job, own))];
     running.push(job);
   }
   return running.map((job, at) => ({ ...job, isLatest: own === null && at === 0 }));
 }
 
-function jobsOfCall(client: MapClient, call: MapCall): Promise<readonly JobJson[]> {
-  return client.list({ limit: CALLS_SEEN, labels: callLabel(call) });
+function jobsOfCall({ sameCall }: MapHistory): JobJson[] {
+  return sameCall.map(({ json }) => json);
 }
 
-function jobOfOtherItems(call: MapCall, job: JobJson): KnownJob {
-  const mixed: Change[] = (job.versions?.length ?? 0) > 1 ? [{ kind: 'mixed-versions' }] : [];
-  return knownJob(job, [...codeChanges(call, job), ...mixed]);
+async function jobOfOtherItems(call: Call, found: FoundJob): Promise<KnownJob> {
+  const job = await compared(call, found);
+  const isMixed = (job.json.versions?.length ?? 0) > 1;
+  return isMixed ? { ...job, changes: [...job.changes, { kind: 'mixed-versions' }] } : job;
 }
 
-function asideJobs(call: MapCall, jobs: readonly JobJson[], latest: JobJson, own: KnownJob | null): KnownJob[] {
-  const { amend = false, reuse = false } = call.options;
-  if (own !== null && !own.isHandedOver && !reuse) return [];
-  const unfinished = unfinishedAside(jobs, amend).filter(
-    (job) => job !== latest && !needsWork(job) && job.progress.done <= call.items.length,
+async function asideJobs(call: Call, latest: KnownJob, own: KnownJob | null): Promise<KnownJob[]> {
+  if (own !== null && !own.isHandedOver && !call.reuse) return [];
+  const jobs = jobsOfCall(call);
+  const unfinished = unfinishedAside(jobs, call.amend).filter(
+    (job) => job !== latest.json && !needsWork(job) && job.progress.done <= call.itemCount,
   );
-  const repeated = reuse ? beforeInterrupted(jobs, latest, previousOf) : [];
+  const repeated = call.reuse ? beforeInterrupted(jobs, latest.json, previousOf) : [];
   const found = new Set([...repeated, ...unfinished]);
-  return [...found].slice(0, Math.max(ASIDE_JOBS_MAX, repeated.length)).map((job) => asideJob(call, job));
+  return asideOf(call, [...found].slice(0, Math.max(ASIDE_JOBS_MAX, repeated.length)));
 }
 
 /** A cluster hands a job over only once. */
-function asideJob(call: MapCall, job: JobJson): KnownJob {
-  return { ...jobOfOtherItems(call, job), isAside: true, isReadOnly: job.continuedBy !== undefined };
+async function asideOf(call: Call, jobs: readonly JobJson[]): Promise<KnownJob[]> {
+  const aside: KnownJob[] = [];
+  for (const found of jobs.flatMap((job) => call.sameCall.filter(({ json }) => json === job))) {
+    const job = await jobOfOtherItems(call, found);
+    aside.push({ ...job, isAside: true, isReadOnly: job.isHandedOver && !call.isLocal });
+  }
+  return aside;
 }
 
 function previousOf({ labels }: JobJson): string | undefined {
   return labels[PREVIOUS_LABEL];
 }
 
-/** Returns true if the call matches the job's label, apart from chunk size and delivery. */
-function isSameCall(call: MapCall, job: JobJson): boolean {
-  const chunk = (job.metadata as Fields | null)?.['chunk'] ?? null;
-  const metadata = { ...call.metadata, ...('chunk' in call.metadata && { chunk }) };
-  return hasLabels(callLabel({ ...call, metadata }, job.options.delivery))(job);
-}
-
 /**
  * Returns true if this job replaces the call's own job, regardless of its chunk size. It must be the latest one, and
- * either have rows left or have taken over those of the call's own job.
+ * have rows left, have effects, or have taken over the rows of the call's own job.
  */
 function replacesOwn(job: JobJson, own: KnownJob | null, otherRows: readonly KnownJob[]): boolean {
   const isLatest = [own, ...otherRows].every((other) => other === null || other.createdAt < job.createdAt);
-  return isLatest && (!hasEnded(job) || own?.isHandedOver === true);
+  return isLatest && (isUnfinished(job) || hasEffects(job) || own?.isHandedOver === true);
 }
 
-function hasEnded({ state, progress }: JobJson): boolean {
-  return state === 'cancelled' || (state === 'done' && progress.uncertain === 0);
-}
-
-/** Returns the newest job of each delivery, if it has answers that the call cannot continue. */
-function otherOptions(call: MapCall, sameCall: readonly JobJson[]): KnownJob[] {
-  return sameCall.flatMap((job) => {
-    const { delivery } = job.options;
-    const isNewest = job === sameCall.find(({ options }) => options.delivery === delivery);
-    if (!isNewest || job.progress.done + job.progress.uncertain === 0) return [];
-    if (delivery !== deliveryOf(call)) return knownJob(job, [{ kind: 'delivery' }]);
-    return hasEnded(job) ? knownJob(job, [{ kind: 'fields', names: ['chunk'] }]) : [];
+/** Returns the newest job of each delivery, if it is not over and has answers that the call cannot continue. */
+function otherOptions(call: MapHistory, sameCall: readonly FoundJob[]): KnownJob[] {
+  return sameCall.flatMap(({ json }) => {
+    const { delivery } = json.options;
+    const isNewest = json === sameCall.find((other) => other.json.options.delivery === delivery)?.json;
+    if (!isNewest || json.progress.done + json.progress.uncertain === 0) return [];
+    if (isOver(json) && !hasEffects(json) && !call.reuse) return [];
+    if (delivery !== deliveryOf(call)) return jobOf(json, [{ kind: 'delivery' }]);
+    return isUnfinished(json) ? [] : jobOf(json, [{ kind: 'fields', names: ['chunk'] }]);
   });
 }
 
-function otherCall(call: MapCall, latest: JobJson | undefined): KnownJob | undefined {
-  const isStopped = latest?.state === 'failed' || latest?.state === 'paused';
-  if (!isStopped || latest.continuedBy !== undefined || isSameCall(call, latest)) return undefined;
-  return knownJob(latest, fieldChanges(call, latest));
+function otherCall(latest: FoundJob | undefined): KnownJob | undefined {
+  if (latest === undefined || latest.isSameCall || latest.otherFields.length === 0) return undefined;
+  const { state, continuedBy, progress } = latest.json;
+  const isStopped = (state === 'failed' || state === 'paused') && continuedBy === undefined;
+  return isStopped && progress.done > 0
+    ? jobOf(latest.json, [{ kind: 'fixed-fields', names: latest.otherFields }])
+    : undefined;
 }
 
-function codeChanges({ code }: MapCall, job: JobJson): Change[] {
-  return hasOtherCode(job, code) ? [{ kind: 'code' }] : [];
-}
-
-function fieldChanges({ metadata, options }: MapCall, job: JobJson): Change[] {
-  const former = job.metadata as Fields;
-  if (former['map'] !== true) return [{ kind: 'fixed-fields' }];
-  if ((options.options?.delivery ?? job.options.delivery) !== job.options.delivery) return [{ kind: 'delivery' }];
-  // Ignore the value of `chunk`, which only affects how the items run.
-  const textOf = (fields: Fields, name: string): string =>
-    canonicalJson(name === 'chunk' ? name in fields : (fields[name] ?? null));
-  const names = ['params', 'match', 'python', 'chunk'].filter(
-    (name) => textOf(former, name) !== textOf(metadata, name),
-  );
-  return names.length > 0 ? [{ kind: 'fields', names }] : [];
+function fieldChanges({ delivery }: MapHistory, { json, otherFields }: FoundJob): Change[] {
+  if (otherFields.includes('map')) return [{ kind: 'fixed-fields' }];
+  if ((delivery ?? json.options.delivery) !== json.options.delivery) return [{ kind: 'delivery' }];
+  return otherFields.length > 0 ? [{ kind: 'fields', names: otherFields }] : [];
 }

@@ -1,54 +1,42 @@
 /**
- * The actions of `map` for the driver of the planner: it continues the job of a call, or submits a new one.
- *
- * A change that `amend` accepts always gets a new job, which takes over the answers. So a job has one version of the
- * code, and the next call finds no change. An unnamed call with a different chunk size also gets a new job, unless the
- * old one is running, since other callers may be waiting for it.
+ * Acts on the plan for a call of `map`: it continues the job of the call, or submits a new one.
  */
 
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { unless } from '../../base/failures/expected-errors.ts';
+import { hasCode, unless } from '../../base/failures/expected-errors.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { CONTROLS } from '../../state/model/job-types.ts';
 import { hasCause } from '../../state/model/reasons.ts';
 import { readWorkerLabels } from '../../state/model/worker-labels.ts';
 import { fingerprintLabel } from '../code/fingerprint.ts';
-import { answerAgeText } from '../rerun/answer-age.ts';
-import { drive } from '../rerun/driver.ts';
-import { withKeptOptions } from '../rerun/kept-options.ts';
 import { underName, withNewestJob } from '../rerun/named-run.ts';
-import { rerunRowsOf } from '../rerun/planner.ts';
-import { hasOtherCode, jobAfter, type KnownJob } from '../rerun/previous-job.ts';
+import { hasOtherCode, jobAfter, needsWork } from '../rerun/previous-job.ts';
 import { applySettings, isAccepted } from '../rerun/settings.ts';
+import { UNREAD } from '../rerun/unread-result.ts';
 import type { SubmitOptions } from '../submit/submit-options.ts';
-import {
-  amendedNotice,
-  otherCallNotice,
-  refusalError,
-  repeatedNotice,
-  startOverNotice,
-  storedNotice,
-} from './decision-text.ts';
+import { SPELLINGS } from './decision-text.ts';
+import { namedHistory, unnamedHistory } from './find-history.ts';
 import {
   callLabel,
-  hasLabels,
+  deliveryOf,
+  inputName,
   itemsDigest,
   itemsLabel,
   MAP_IDS_MAX,
   type MapCall,
   type MapClient,
   type MapRequest,
-  PREVIOUS_LABEL,
   workLabel,
 } from './map-call.ts';
-import { factsUnderName, type MapFacts, unnamedFacts } from './previous-jobs.ts';
+import { ADOPTER_LABEL, type MapComparer, type MapHistory, PREVIOUS_LABEL } from './map-history.ts';
+import { planMap } from './plan-map.ts';
 
 /** The job keeps its rows, so the dataset only has to outlast the submit. */
 const ITEMS_TTL_MS = 3_600_000;
@@ -70,19 +58,19 @@ export function startJob(client: MapClient, call: MapCall): Promise<JobJson> {
 }
 
 async function startUnnamed(client: MapClient, call: MapCall): Promise<JobJson> {
-  const label = itemsLabel(call);
-  const listJobs = () => client.list({ limit: MAP_IDS_MAX, labels: label });
-  const hasCode = (job: JobJson): boolean => !hasOtherCode(job, call.code);
-  const sameItems = await listJobs();
-  return act(client, call, await unnamedFacts(client, call, label.map, sameItems), label.map, async (request) => {
-    const labels = { ...request.labels, ...label, ...callLabel(call), ...workLabel(call) };
+  const history = await unnamedHistory(client, call);
+  const label = { map: history.itemsKey };
+  return act(client, call, history, async (request) => {
+    const labels = { ...UNREAD, ...request.labels, ...label, ...callLabel(call), ...workLabel(call) };
     // The id follows from that of the previous job, so that concurrent calls submit one job.
-    let id = sameItems.find(hasCode)?.id ?? '';
+    let id = derivedId(request.input, history.sameItems[0]?.json.id ?? '');
     for (let attempts = 0; attempts < MAP_IDS_MAX; attempts++) {
-      id = derivedId(request.input, id);
       const submitted = client.submit({ ...request, id, labels }, { onCode: call.options.onCode });
-      const job = (await submitted.catch(unless('SPEC_CONFLICT'))) ?? (await listJobs()).find(hasCode);
-      if (job?.id === id && job.deleted !== true && hasCode(job)) return job;
+      const job =
+        (await submitted.catch(unless('SPEC_CONFLICT'))) ?? (await client.show(id).catch(unless('JOB_NOT_FOUND')));
+      if (job !== null && job.deleted !== true && !hasOtherCode(job, call.code)) return job;
+      // The ids that follow a removed job may be those of all later runs.
+      id = job?.deleted === true ? randomUUID() : derivedId(request.input, id);
     }
     throw new PolarisError('SPEC_CONFLICT', `${MAP_IDS_MAX} ids of this call are taken: change its params`);
   });
@@ -91,75 +79,70 @@ async function startUnnamed(client: MapClient, call: MapCall): Promise<JobJson> 
 function startNamed(client: MapClient, call: MapCall, name: string): Promise<JobJson> {
   const { again = false, amend = false, onCode } = call.options;
   const rows = itemsDigest(call);
-  return withNewestJob(client, name, (newest) =>
-    act(client, call, factsUnderName(call, newest, rows), rows, async (request) => {
-      const isReplaced = newest !== null && request.reuse === undefined && newest.finishedAt === null;
-      if (isReplaced) await client.pause(newest.id).catch(unless('WRONG_STATE'));
-      const options = { ...(request.reuse && newest && { delivery: newest.options.delivery }), ...request.options };
+  return withNewestJob(client, name, async (newest) =>
+    act(client, call, await namedHistory(client, call, rows, newest), async (request) => {
       const named = { name, rows, previous: newest?.id ?? null, again, amend };
-      const job = await client.submit(underName({ ...request, id: randomUUID(), options }, named), { onCode });
+      const submit: Submit = (given) => client.submit(underName({ ...given, id: randomUUID() }, named), { onCode });
+      if (newest === null) return adopt(client, call, request, submit);
+      const isReplaced = request.reuse === undefined && newest.finishedAt === null;
+      if (isReplaced) await client.pause(newest.id).catch(unless('WRONG_STATE'));
+      const options = { ...(request.reuse && { delivery: newest.options.delivery }), ...request.options };
+      const job = await submit({ ...request, options });
       if (isReplaced) await client.cancel(newest.id).catch(unless('WRONG_STATE'));
       return job;
     }),
   );
 }
 
-/** @param digest identifies the items in the name of their dataset */
-function act(client: MapClient, call: MapCall, facts: MapFacts, digest: string, submit: Submit): Promise<JobJson> {
+/**
+ * Submits the first job of a name. The label on the job that it reuses keeps other names from adopting that job too.
+ * If the token or the cluster does not allow this, rows without effects run again.
+ */
+async function adopt(client: MapClient, call: MapCall, request: MapRequest, submit: Submit): Promise<JobJson> {
+  const { reuse, ...whole } = request;
+  if (reuse === undefined) return submit(request);
+  try {
+    await client.label(reuse, { labels: { [ADOPTER_LABEL]: must(call.options.runName, 'the call has a name') } });
+    return await submit(request);
+  } catch (thrown) {
+    const isDenied = hasCode(thrown, 'FORBIDDEN') || hasCode(thrown, 'BAD_LABEL') || hasCode(thrown, 'BAD_REQUEST');
+    if (!isDenied || deliveryOf(call) !== 'at-least-once') throw thrown;
+    return submit(whole);
+  }
+}
+
+async function act(client: MapClient, call: MapCall, history: MapHistory, submit: Submit): Promise<JobJson> {
   const { code, metadata, items } = call;
   const { title, signal } = call.options;
   signal?.throwIfAborted();
-  const input = `map-${digest}-${code.version.slice(0, 16)}`;
+  const input = inputName(call, history.itemsKey);
   let stored: Promise<unknown> | undefined;
   const storeItems = () => (stored ??= client.store(input, { item: items }, { ttlMs: ITEMS_TTL_MS }));
-
-  async function submitJob(reused: KnownJob | null, previous?: string): Promise<JobJson> {
-    await storeItems();
-    if (reused !== null) await drain(client, reused, signal);
-    signal?.throwIfAborted();
-    const labels = { ...fingerprintLabel(code), ...(previous !== undefined && { [PREVIOUS_LABEL]: previous }) };
-    const options = reused === null ? jobOptions(call) : withKeptOptions(reused.json, jobOptions(call), metadata);
-    const rerunAt = reused && rerunRowsOf(reused);
-    const request = { code, metadata, input, labels, options, ...(rerunAt && { rerunAt }) };
-    const job = await submit({ ...request, ...(title && { title }), ...(reused && { reuse: reused.id }) });
-    const notice = reused && amendedNotice(reused);
-    if (notice !== null) call.notify(notice);
-    return job;
-  }
-
-  return drive(facts, {
-    async compare({ id }) {
+  const comparer: MapComparer = {
+    changesOf: async (job) => (job.hasCode ? [] : [{ kind: 'code' }]),
+    async compare(id) {
       await storeItems();
       return client.compare(id, { input }, { ...(signal && { signal }) });
     },
-    async digestAnswers({ id }, answersAt) {
+    async digestAnswers(id, answersAt) {
       const comparing = client.compare(id, { input, answersAt }, { ...(signal && { signal }) });
       return (await comparing.catch(unless('WRONG_STATE')))?.answersDigest;
     },
-    async keep({ action, reason: { job } }) {
-      const isResized = !facts.isNamed && !hasLabels({ map: digest })(job.json);
-      if (job.changes.length > 0 || (isResized && job.state !== 'running')) return submitJob(job);
-      const age = answerAgeText(job.json, Date.now());
-      if (action === 'print') {
-        call.notify(storedNotice(job, age));
-        return job.json;
-      }
-      if (age !== null) call.notify({ kind: 'old-answers', job: job.id, text: `continuing job ${job.id}; ${age}` });
-      return continueJob(client, call, job.json);
-    },
-    submit(decision) {
-      if (decision.action === 'reuse') {
-        if (decision.repeated !== undefined) call.notify(repeatedNotice(decision.repeated));
-        return submitJob(decision.reason.job);
-      }
-      const notice =
-        (facts.otherCall && otherCallNotice(facts.otherCall)) ??
-        startOverNotice(decision, facts.reuse || facts.own !== null);
-      if (notice !== null) call.notify(notice);
-      return submitJob(null, decision.reason.kind === 'other-rows' ? decision.reason.job.id : undefined);
-    },
-    errorOf: refusalError,
-  });
+  };
+  const plan = await planMap(history, comparer, SPELLINGS.typescript, Date.now());
+  for (const notice of plan.notices) call.notify(notice);
+  const { newest, sameItems, sameCall, sameWork } = history;
+  const kept = [newest, ...sameItems, ...sameCall, ...sameWork].find((job) => job?.json.id === plan.job)?.json;
+  if (kept !== undefined && plan.action === 'print') return kept;
+  if (kept !== undefined && plan.action === 'continue') return continueJob(client, call, kept);
+
+  await storeItems();
+  if (kept !== undefined) await drain(client, kept, signal);
+  signal?.throwIfAborted();
+  const { previous, rerunAt } = plan;
+  const labels = { ...fingerprintLabel(code), ...(previous !== undefined && { [PREVIOUS_LABEL]: previous }) };
+  const request = { code, metadata, input, labels, options: { ...plan.options, ...jobOptions(call) } };
+  return submit({ ...request, ...(title && { title }), ...(kept && { reuse: kept.id }), ...(rerunAt && { rerunAt }) });
 }
 
 function jobOptions({ options: { options, parallel } }: MapCall): SubmitOptions {
@@ -167,8 +150,9 @@ function jobOptions({ options: { options, parallel } }: MapCall): SubmitOptions 
 }
 
 /** Pauses a running job and waits for its tasks. They end within seconds, or with their worker's session. */
-async function drain(client: MapClient, { id, state }: KnownJob, signal: AbortSignal | undefined): Promise<void> {
-  if (state === 'running') await client.pause(id).catch(unless('WRONG_STATE'));
+async function drain(client: MapClient, job: JobJson, signal: AbortSignal | undefined): Promise<void> {
+  const { id } = job;
+  if (needsWork(job)) await client.pause(id).catch(unless('WRONG_STATE'));
   while ((await client.show(id)).progress.leased > 0) await sleep(POLL_MS, undefined, { signal });
 }
 
@@ -178,7 +162,6 @@ async function drain(client: MapClient, { id, state }: KnownJob, signal: AbortSi
  */
 async function continueJob(client: MapClient, call: MapCall, found: JobJson): Promise<JobJson> {
   const { id } = found;
-  refuseRestored(found);
   const options = jobOptions(call);
   const kept = [...Object.keys(await applySettings(client, found, options)), ...ignoredOptions(found, options)];
   if (!(await applyChunk(client, call, found))) kept.push('chunk');

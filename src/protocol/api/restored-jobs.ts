@@ -15,7 +15,7 @@ export function restoredText(points: number): string {
 
 /**
  * Only an operator may accept that at-most-once points run twice, so a repeated command neither resumes such a job nor
- * takes over its rows. polarisd/_rerun/driver.py has the same rule.
+ * takes over its rows.
  *
  * @throws PolarisError WRONG_STATE
  */

@@ -9,7 +9,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
-import type { Facts, FrontEnd } from '../../../src/client/rerun/facts.ts';
+import type { Facts } from '../../../src/client/rerun/facts.ts';
 import { type MapNotice, PolarisClient } from '../../../src/index.ts';
 import { namespacePerTest } from '../../cluster/namespaces.ts';
 import { polarisIn } from '../../run/in-process.ts';
@@ -38,10 +38,12 @@ const STORIES: readonly Story[] = [
     steps: [
       ['a first command', 'abx', 1],
       ['a failed row', 'abx', 1],
+      ['changed code', 'abx', 2],
       ['changed code, amend', 'abx', 2],
       ['a repair', 'ab', 2],
-      ['finished', 'ab', 2],
-      ['changed code, finished', 'ab', 3],
+      ['over', 'ab', 2],
+      ['over, reuse', 'ab', 2],
+      ['over', 'ab', 3],
       ['other rows, reuse', 'cax', 3],
       ['changed code', 'cax', 4],
     ],
@@ -62,6 +64,7 @@ const STORIES: readonly Story[] = [
     delivery: 'at-most-once',
     steps: [
       ['a first command', 'a', 1],
+      ['over, effects', 'a', 1],
       ['other rows, reuse, changed code, effects', 'ab', 2],
       ['other rows, reuse, changed code, effects, amend', 'ab', 2],
     ],
@@ -87,7 +90,20 @@ const STORIES: readonly Story[] = [
       ['a name, again', 'abd', 2],
     ],
   },
+  {
+    name: 'a name for a run that is over',
+    steps: [
+      ['a first command', 'ab', 1],
+      ['a name, finished', 'ab', 1],
+      ['a name, finished', 'ab', 1],
+    ],
+  },
 ];
+
+const ADVICE: Readonly<Record<string, RegExp>> = {
+  'refuse unfinished': /reuse.*again/,
+  'refuse over': /again.*run.?name|run.?name.*again/is,
+};
 
 const RUN_NAME = 'story';
 const cluster = namespacePerTest();
@@ -100,7 +116,7 @@ interface Command extends Pick<Facts, 'again' | 'amend' | 'reuse' | 'isNamed'>, 
 
 interface Player {
   readonly name: string;
-  readonly frontEnd: FrontEnd;
+  readonly isMap?: true;
   /** All ask the same planner, and the gate repeats a command of each other one in its own tests. */
   readonly playsInGate?: true;
   /** Resolves with all that the front end has printed or thrown. The function is `work.py:f`. */
@@ -108,20 +124,19 @@ interface Player {
 }
 
 const PLAYERS: readonly Player[] = [
-  { name: 'polaris run in a folder', frontEnd: 'run', invoke: (command) => run(command, {}) },
+  { name: 'polaris run in a folder', invoke: (command) => run(command, {}) },
   {
     name: 'polaris run on a cluster',
-    frontEnd: 'run',
     playsInGate: true,
     invoke: (command) => run(command, cluster().env),
   },
-  { name: 'polarisd.map', frontEnd: 'map', invoke: (command) => mapInPython(command, 'polarisd.map') },
+  { name: 'polarisd.map', isMap: true, invoke: (command) => mapInPython(command, 'polarisd.map') },
   {
     name: 'the Python client',
-    frontEnd: 'client',
+    isMap: true,
     invoke: (command) => mapInPython(command, `polarisd.PolarisClient("${cluster().url}").map`),
   },
-  { name: 'the TypeScript client', frontEnd: 'client', invoke: mapInTypeScript },
+  { name: 'the TypeScript client', isMap: true, invoke: mapInTypeScript },
 ];
 
 async function run(command: Command, env: Readonly<Record<string, string>>): Promise<string> {
@@ -207,7 +222,7 @@ function expectedOf([, [...rows], version]: Step, kept: readonly string[]) {
   return { called: called.sort(), answers, unused };
 }
 
-describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke, playsInGate }) => {
+describe.each(PLAYERS)('$name', needs('python3'), ({ isMap, invoke, playsInGate }) => {
   for (const story of STORIES) {
     const options = playsInGate ? {} : nightly();
     test(`runs the rows that the table says: ${story.name}`, options, () => play(story));
@@ -247,9 +262,9 @@ describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke, playsInGa
     let kept: readonly string[] = [];
     for (const step of steps) {
       const [title, letters, version] = step;
-      const { facts, outcome } = CASES.find((one) => one.title === `${frontEnd}: ${title}`)!;
+      const { facts, outcome } = CASES.find((one) => one.title === title)!;
       writeFileSync(log, '');
-      writeFileSync(join(cwd, 'work.py'), sourceOf(mapKeepsComment && frontEnd !== 'run' ? '' : title, version, log));
+      writeFileSync(join(cwd, 'work.py'), sourceOf(mapKeepsComment && isMap ? '' : title, version, log));
       const rows = Array.from(letters, (id) => ({ id }));
       const output = await invoke({ ...facts, cwd, rows, ...(delivery && { delivery }) });
       // A client throws at a failed row, and leaves its job running.
@@ -258,14 +273,12 @@ describe.each(PLAYERS)('$name', needs('python3'), ({ frontEnd, invoke, playsInGa
       const called = [...readFileSync(log, 'utf8')].sort();
       const context = `${title}\n${output}`;
       if (outcome.startsWith('refuse')) {
-        const advice = outcome === 'refuse unfinished' ? /reuse.*again/ : /amend/;
+        const advice = ADVICE[outcome] ?? /amend/;
         expect([called, output], context).toEqual([[], expect.stringMatching(advice)]);
         continue;
       }
       const expected = expectedOf(step, outcome.startsWith('start-over') ? [] : kept);
       expect(called, context).toEqual(expected.called);
-      if (outcome === 'print same-rows' && frontEnd !== 'map')
-        expect(output, title).toContain('predate a change of the code');
       if (outcome === 'start-over changed') expect(output, title).toContain('code');
       if (letters.includes('x')) expect(output, title).toMatch(delivery === undefined ? 'bad row' : 'uncertain');
       else expect(output.match(/\w@\d/g), context).toEqual(expected.answers);

@@ -57,6 +57,17 @@ const NODES: Way = { reach: 'nodes', role: null };
 const ADMIN = cluster('admin');
 
 export const JOB = { name: MAIL, start: 0, end: 10 };
+export const FIRST_MAP = {
+  language: 'python',
+  call: {
+    ...{ again: false, amend: false, reuse: false, runName: null, delivery: null, chunk: null, limits: {} },
+    ...{ itemCount: 1, itemsKey: 'items', callKey: 'call', isRemoved: false, isLocal: false },
+    ...{ newest: null, sameItems: [], sameCall: [], sameWork: [] },
+  },
+  changes: {},
+  comparisons: {},
+  digests: [],
+};
 const ROWS = { body: 'n\nother\n', type: 'text/csv' };
 const SQL = { body: { sql: `SELECT * FROM ${NAMES.dataset}` } };
 export const RUNNER = { worker: NAMES.runner, instance: ID_1 };
@@ -85,6 +96,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'POST /v1/jobs/:id/cancel': object('operate'),
   'POST /v1/jobs/:id/approve': object('operate', { owner: 'WRONG_STATE' }),
   'POST /v1/jobs/:id/compare': object('submit', { body: { input: NAMES.dataset } }),
+  'POST /v1/maps/plan': facts('submit', { body: FIRST_MAP }),
   'POST /v1/jobs/:id/compare-tables': object('submit', { body: {} }),
   'POST /v1/jobs/:id/acknowledge': object('operate'),
   'POST /v1/jobs/:id/retry': object('operate', { owner: 'WRONG_STATE' }),

@@ -1,6 +1,7 @@
 """Reads the answers of a `map` in order, and finds out why a row has none.
 
-Invariants: the nth value is the answer or the failure of the nth row; an iteration that ends without an error has yielded all.
+Invariants: the nth value is the answer or the failure of the nth row; an iteration that ends without an error has yielded all;
+the last page is yielded once the job has ended, and not if the job is in doubt.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import re
 import time
 from bisect import bisect_left
 from contextlib import suppress
-from typing import Any, Iterator, Mapping, Sequence
+from typing import Any, Callable, Iterator, Mapping, Sequence
 
 from ._arrow.reader import Unsupported
 from ._buffers import ReadBuffer
@@ -24,6 +25,9 @@ from .tagged import from_json
 from .transport import SILENCE_SECONDS, Nodes
 
 LOOK_SECONDS = 0.25
+FIRST_END_LOOK_SECONDS = 0.002
+"""A job usually ends within milliseconds of its last answer."""
+AMEND_ADVICE = "If you change the code, pass amend=True to keep the answers so far"
 STUCK_LOOKS = 2
 """Polls that must find the job stuck. One is not enough: an answer may be committed between the request for it and the poll of the job."""
 AWAITED_PAUSES = ("by request", "until its outputs are merged")
@@ -34,12 +38,38 @@ UNCERTAIN = "it may or may not have run; `job logs` has the cause, and retry(id,
 _TRACE_HEAD = re.compile(r"points? (\d+)(?::(\d+))?: (.*)")
 
 
-def pages(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool, *, is_stuck: bool = False) -> Iterator[list[Any]]:
+def pages(
+    nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool, on_end: Callable[[Mapping[str, Any]], None], *, is_stuck: bool = False
+) -> Iterator[list[Any]]:
     """Yields the answers in pages. A page is empty while the job makes no progress.
 
+    @param on_end gets the job before the last page, which has only the last answer
     @param is_stuck if true, the first request does not wait
     @raises RowFailed, PolarisError
     """
+    left = len(items)
+    for page in _pages(nodes, id, items, return_exceptions, is_stuck):
+        left -= len(page)
+        if left == 0:
+            job = _ended(nodes, id)
+            yield page[:-1]
+            on_end(job)
+        yield page[-1:] if left == 0 else page
+
+
+def _ended(nodes: Nodes, id: str) -> Mapping[str, Any]:
+    """Waits for the end of a job that has all answers, since the next call would join a job that still runs."""
+    pause = FIRST_END_LOOK_SECONDS
+    while not is_stalled(job := nodes.call("GET", f"/v1/jobs/{id}", patient=True).json()) and job["reason"] != "by request":
+        time.sleep(pause)
+        pause = min(2 * pause, LOOK_SECONDS)
+    # An uncertain row has been reported in its place.
+    if job["state"] == "done" and job.get("succeeded") is False and job["progress"]["uncertain"] == 0:
+        raise PolarisError("WRONG_STATE", f"job {id} is done, but has not succeeded: {'; '.join(job.get('flaws', ()))}. Pass again=True to run all rows")
+    return job
+
+
+def _pages(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool, is_stuck: bool) -> Iterator[list[Any]]:
     failures = _Failures(nodes, id, items)
     buffer = ReadBuffer()
     index = stuck = 0

@@ -179,8 +179,8 @@ class PolarisClient:
         ...     for answer in polaris.map(score, rows):
         ...         print(answer)
 
-        Repeating the call continues its job: all answers are yielded, but only rows without an answer run. Changed code or
-        rows start a new job, and so does `again` once the job has run all its rows. A row that has failed raises `RowFailed` in its place.
+        Repeating an unfinished call continues its job: all answers are yielded, but only rows without an answer run. Once the answers
+        are delivered, the same call runs all rows, as with `again`. A row that has failed raises `RowFailed` in its place.
         If you have corrected only failed rows, only those run. `reuse` skips the rows that the previous call has done.
         `amend` keeps the answers of that call although the code has changed. With `chunk`, `match` names the key by which answers
         are matched to rows, such as "id". With `return_exceptions`, a `RowFailed` is yielded and the iteration goes on.
@@ -194,8 +194,7 @@ class PolarisClient:
             return iter(())
         metadata = {"chunk": chunk, "chunkAs": chunk_as, "match": match, "params": params, "python": python}
         fields = mapping._fields(items, metadata, options, title, labels, parallel=parallel, processes=processes, return_exceptions=return_exceptions)
-        id = mapping.start(self, self._nodes, archive, items, fields, again=again, reuse=reuse, amend=amend, run_name=run_name)
-        return mapping.answers(self._nodes, id, items, return_exceptions)
+        return mapping.start(self, archive, items, fields, again=again, reuse=reuse, amend=amend, run_name=run_name, return_exceptions=return_exceptions)
 
     def submit_batch(self, jobs: Sequence[Mapping[str, Any]]) -> List[dict[str, Any]]:
         """Submits many jobs with few requests. Each is a body of `POST /v1/jobs`, with a range, points or an input.

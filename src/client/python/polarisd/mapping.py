@@ -17,12 +17,11 @@ from ._item_text import Packed, pack
 from ._job_client import JobClient
 from ._rerun.backend import Backend
 from ._rerun.call import Call
-from ._rerun.decision_text import AMEND_ADVICE
+from ._rerun.delivered import Delivery
 from ._rerun.driver import Driver
 from .code.archive import Archive
 from .errors import RowFailed
 from .tagged import _exact_argument, only_scalars, pack_params
-from .transport import Nodes
 from .values import Unstorable, rows_of
 
 
@@ -60,7 +59,6 @@ def _fields(
 
 def start(
     client: JobClient,
-    nodes: Nodes,
     archive: Archive,
     items: Sequence[str],
     fields: Mapping[str, Any],
@@ -68,10 +66,14 @@ def start(
     again: bool,
     reuse: bool,
     amend: bool,
-    run_name: str | None = None,
-) -> str:
-    """Returns the id of the job that has or will have the answers. @param nodes those of the client. @param fields for `submit`"""
-    return Driver(Backend(Call(archive, items, fields, again, reuse, amend, run_name), client)).start()
+    run_name: str | None,
+    return_exceptions: bool,
+) -> Iterator[Any]:
+    """Starts or finds the job of a call, and then returns the iterator of its answers. @param fields for `submit`"""
+    call = Call(archive, items, fields, again, reuse, amend, run_name)
+    delivery, backend = Delivery(call), Backend(call, client)
+    id = Driver(backend).start()
+    return answers(_answers.pages(client._nodes, id, items, return_exceptions, lambda job: delivery.note(job, backend.mark_store(id))))
 
 
 def _item(at: int, row: Any, convert: Callable[[Any], Any]) -> str:
@@ -87,11 +89,11 @@ def _item(at: int, row: Any, convert: Callable[[Any], Any]) -> str:
     return item
 
 
-def answers(nodes: Nodes, id: str, items: Sequence[str], return_exceptions: bool = False) -> Iterator[Any]:
+def answers(pages: Iterator[list[Any]]) -> Iterator[Any]:
     """Yields the job's answers in order. @raises RowFailed, PolarisError"""
     try:
-        for page in _answers.pages(nodes, id, items, return_exceptions):
+        for page in pages:
             yield from page
     except RowFailed as failure:
-        failure._advice = AMEND_ADVICE
+        failure._advice = _answers.AMEND_ADVICE
         raise

@@ -52,10 +52,10 @@ def test_a_login_to_another_account_is_no_renewal(project, call):
     project.write('USER = os.environ["CRM_USER"]' + SCRIPT.format(answer="row", call=call))
     run(project, TOKENS[0], CRM_USER="ann", BAD="2")
     other = run(project, TOKENS[1], CRM_USER="bob")
-    assert len(other.calls) == (0 if call == LOOP else 3) and "changed" in other.stderr, other
+    assert other.calls == [] and "changed" in other.stderr, other
 
 
-@pytest.mark.parametrize(("size", "calls"), [(1, ["2"]), nightly(2, ["0", "1", "2"])])
+@pytest.mark.parametrize(("size", "calls"), [(1, ["2"]), nightly(2, [])])
 def test_a_key_may_be_renewed_in_an_opened_file_if_the_rest_is_equal(project, size, calls):
     project.write(f"""
 import json
@@ -71,11 +71,11 @@ if __name__ == "__main__":
 """)
     run(project, json.dumps({"api_key": TOKENS[0], "size": 1}))
     second = run(project, json.dumps({"api_key": TOKENS[1], "size": size}))
-    assert (second.stdout, sorted(second.calls), "warning" in second.stderr) == ("[0, 1, 2]", calls, False), second
+    assert (second.stdout, sorted(second.calls), "warning" in second.stderr) == ("[0, 1, 2]" if calls else "", calls, False), second
 
 
-@pytest.mark.parametrize(("removed", "calls"), [("c", []), nightly("bc", ["a", "b"])])
-def test_a_file_may_be_removed_together_with_its_failed_row(project, removed, calls):
+@pytest.mark.parametrize(("removed", "stdout"), [("c", "[1, 2]"), nightly("bc", "")])
+def test_a_file_may_be_removed_together_with_its_failed_row(project, removed, stdout):
     project.write(f"""
 def export(row):
     called(row)
@@ -90,7 +90,7 @@ if __name__ == "__main__":
     for name in removed:
         (project.folder / name).unlink()
     second = project.run(ROWS="ab")
-    assert (sorted(second.calls), second.stdout == "[1, 2]") == (calls, not calls), second
+    assert (second.calls, second.stdout) == ([], stdout), second
 
 
 @pytest.mark.parametrize(
@@ -147,10 +147,11 @@ def test_a_moved_map_continues_until_a_variable_with_a_computed_name_changes(pro
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize(("answer", "bad"), [("HERE", "2"), ("''", "-1")])
-def test_a_moved_map_starts_over_if_an_answer_has_its_path_or_it_was_finished(project, answer, bad):
+@pytest.mark.parametrize(("answer", "bad", "calls"), [("HERE", "2", 0), ("''", "-1", 3)])
+def test_a_moved_map_is_refused_if_an_answer_has_its_path_and_runs_anew_if_it_was_finished(project, answer, bad, calls):
     project.write(MOVABLE.format(answer=answer, call=PICKLED.replace("run_name", "name")))
     (project.folder / "prefix").write_text("-")
     project.run(BAD=bad)
     move(project)
-    assert len(project.run().calls) == 3
+    moved = project.run()
+    assert (len(moved.calls), moved.code == 0) == (calls, calls > 0), moved

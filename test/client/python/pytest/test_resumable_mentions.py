@@ -4,7 +4,6 @@ import pathlib
 import sys
 
 from polarisd._leaves import LeafSearch
-from polarisd._map.answer_files import AnswerFiles
 from polarisd._resumable import mentions
 
 
@@ -18,13 +17,6 @@ def test_a_function_reads_the_command_line_through_its_helpers():
 
 def test_paths_are_found_within_an_answer():
     assert LeafSearch().paths(5, [1, "no path", {"parts": [pathlib.Path("/out/a")]}]) == [(7, "/out/a")]
-
-
-def test_a_limit_of_the_search_is_named_once_unless_it_hides_only_numbers():
-    for answer in ([[[["a"]]]], ["a"] * 201):
-        files = AnswerFiles("2024-05-01T00:00:00Z", ".")
-        assert files.check([[[["a", [1]]]], [0.5] * 999]) is None
-        assert [files.check([answer]), files.check([answer])] == ["not compared: files that answers name, beyond 3 levels of 200 fields", None]
 
 
 def test_a_repaired_file_needs_no_choice_and_an_overwritten_one_is_named(project):

@@ -33,25 +33,22 @@ def last_line(ended):
     return [line for line in ended.stderr.splitlines() if line.startswith("polaris: ")][-1]
 
 
-def test_an_unread_field_counts_once_a_script_has_ended_well_with_the_answers(project):
+def test_a_map_runs_anew_once_a_script_has_ended_well_with_its_answers(project):
     project.write(SCRIPT.format(call=MAP, **NIGHTLY))
     project.run("monday", PRICE="1", FAILS="1")
     restart = project.run("restart", PRICE="1")
     assert (restart.calls, last_line(restart)) == ([], "polaris: work: earlier answers had another CONFIG.out"), restart
-    tuesday = project.run("tuesday", PRICE="2")
-    assert tuesday.stdout == "2 2 2" and all(word in last_line(tuesday) for word in ("CONFIG.out has changed", "run_name", "amend")), tuesday
+    tuesday = project.run("restart", PRICE="2")
+    assert (tuesday.stdout, tuesday.stderr) == ("2 2 2", ""), tuesday
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize(
-    ("call", "stdout"),
-    [(MAP.replace("options", "return_exceptions=True, options"), "2 2"), (ONCE, "1 1"), (MAP.replace("options", "run_name='prices', options"), "1 1")],
-)
-def test_a_failed_row_keeps_no_nightly_map_open_and_only_unnamed_work_runs_again(project, call, stdout):
+@pytest.mark.parametrize(("call", "stdout", "said"), [(ONCE, "", "run_name"), (MAP.replace("options", "run_name='prices', options"), "1 1 1", "CONFIG.out")])
+def test_only_unnamed_work_without_effects_runs_again(project, call, stdout, said):
     project.write(SCRIPT.format(call=call, **NIGHTLY))
-    project.run("monday", PRICE="1", BAD="2" if "return_exceptions" in call else "-1")
+    project.run("monday", PRICE="1")
     tuesday = project.run("tuesday", PRICE="2")
-    assert tuesday.stdout.startswith(stdout) and "CONFIG.out" in last_line(tuesday), tuesday
+    assert (tuesday.stdout, tuesday.calls) == (stdout, []) and said in tuesday.stderr, tuesday
 
 
 @pytest.mark.nightly
@@ -72,7 +69,7 @@ def test_a_token_of_a_model_counts_and_a_renewed_one_is_named(project, call):
     assert project.run(EOS_TOKEN="<end>", HF_TOKEN="hf_eFgH" * 4).stdout == "<end> <end> <end>"
 
 
-@pytest.mark.parametrize(("call", "calls"), [(LOOP, 0), nightly(MAP, 3), nightly(ONCE, 0)])
+@pytest.mark.parametrize(("call", "calls"), [(LOOP, 0), nightly(MAP, 0), nightly(ONCE, 0)])
 @pytest.mark.parametrize("top", ['json.api_key = os.environ["stripe".upper()]', nightly('json.use = lambda key=os.environ["STRIPE"]: key')])
 def test_a_key_that_only_a_library_has_may_not_go_from_test_to_live(project, call, calls, top):
     project.write(SCRIPT.format(call=call, top=top, answer="json.dumps(row)"))
@@ -97,29 +94,27 @@ def test_a_variable_between_a_prefix_and_a_suffix_counts(project, call):
     assert project.run(EVAL_1_MODEL="large").stdout == "small large small"
 
 
-def test_a_map_whose_files_are_gone_says_so_and_overlooks_nothing(project):
-    project.write(SCRIPT.format(call=MAP, top=NIGHTLY["top"], answer='open(f"{row}.json", "w").write(CONFIG["price"])'))
-    project.run("monday", FAILS="1")
-    (project.folder / "0.json").unlink()
-    assert "what earlier rows wrote to 0.json is gone" in last_line(project.run("monday", FAILS="1"))
-    assert len(project.run("tuesday").calls) == 3
-
-
-@pytest.mark.nightly
-def test_a_map_starts_over_if_its_script_has_emptied_the_file_to_which_rows_append(project):
-    project.write(SCRIPT.format(call=f'open("out", "w").write("h") and {MAP}', top="", answer='os.write(os.open("out", os.O_WRONLY | os.O_APPEND), b"r")'))
+def test_an_unfinished_map_whose_files_are_gone_needs_amend(project):
+    call = MAP.replace("options", "amend='amend' in sys.argv, options")
+    project.write(SCRIPT.format(call=call, top="", answer='open(f"{row}.json", "w").write("x")'))
     project.run(BAD="2")
-    assert "content of out has changed" in project.run().stderr
-    assert (project.folder / "out").read_text() == "hrrr"
+    assert project.run(BAD="2").calls == ["2"]
+    (project.folder / "0.json").unlink()
+    refused = project.run()
+    assert refused.calls == [] and "what they wrote to 0.json is gone; nothing ran. Pass amend=True" in refused.stderr, refused
+    assert project.run("amend").calls == ["2"]
 
 
-@pytest.mark.nightly
-def test_a_named_map_only_names_an_emptied_file(project):
-    call = 'open("out", "w") and ' + MAP.replace("options", "run_name='rows', options")
-    project.write(SCRIPT.format(call=call, top="", answer='os.write(os.open("out", os.O_WRONLY | os.O_APPEND), b"r")'))
+@pytest.mark.parametrize(
+    ("name", "more", "calls"),
+    [("log_returns.csv", "", []), nightly("out", "run_name='rows', ", []), ("run.log", "", ["2"]), nightly("run.log", "run_name='rows', ", ["2"])],
+)
+def test_an_unfinished_map_is_refused_if_its_script_has_emptied_its_table_but_not_its_log(project, name, more, calls):
+    call = f'open("{name}", "w") and ' + MAP.replace("options", f"{more}options")
+    project.write(SCRIPT.format(call=call, top="", answer=f'os.write(os.open("{name}", os.O_WRONLY | os.O_APPEND), b"r")'))
     project.run(BAD="2")
     second = project.run()
-    assert (second.calls, last_line(second)) == (["2"], "polaris: work: what earlier rows wrote to out is gone"), second
+    assert (second.calls, second.code == 0) == (calls, bool(calls)) and f"wrote to {name} is gone" in second.stderr, second
 
 
 @pytest.mark.nightly
@@ -146,7 +141,7 @@ def test_a_map_starts_over_once_its_scratch_folder_has_lost_the_files_of_its_row
 @pytest.mark.nightly
 @pytest.mark.parametrize("answer", ["open(row).read()", "os.popen(f'cat {row}').read()"])
 def test_a_map_is_kept_in_a_copy_of_its_project_and_not_with_older_files(project, answer):
-    project.write(SCRIPT.format(call=MAP, top='ROWS = ["data/a"]', answer=answer))
+    project.write(SCRIPT.format(call=MAP.replace("options", "reuse=True, options"), top='ROWS = ["data/a"]', answer=answer))
     for folder, text in ("older", "3"), ("data", "2"):
         (project.folder / folder).mkdir()
         (project.folder / folder / "a").write_text(text)

@@ -5,22 +5,17 @@ Invariant: a call says so whenever it yields answers of an earlier one, and when
 
 from __future__ import annotations
 
-from functools import partial
-from typing import Any, Callable, Mapping, Sequence
+from typing import Any, Mapping, Sequence
 
-from .._rerun import decision_text
-from .._rerun.backend import Backend
-from .._rerun.facts import Change, Decision, Facts
+from .._rerun.backend import Backend, Change
 from .._terminal import say
 from ..client import PolarisClient
 from ..code._named_values import CODE
 from ..errors import PolarisError, _ignoring
-from ..transport import Nodes
 from ..types import Job
-from . import delivered, differences, same_code
+from . import differences, same_code
 from .answer_files import AnswerFiles
 from .script_call import OBJECTS_LABEL, ScriptCall
-from .unread import is_interactive
 
 NAMES_SHOWN = 5
 OVERLOOKED_SHOWN = 12
@@ -32,7 +27,6 @@ _made: set[str] = set()
 
 
 class Cluster(Backend):
-    front_end = "map"
     owns_jobs = True
     call: ScriptCall
     client: PolarisClient
@@ -47,7 +41,6 @@ class Cluster(Backend):
     has_changed_files = False
     """`stop` sets this if the next call will find a change."""
     _has_other_credential = False
-    _has_older_answers = False
     _kept: Mapping[str, Any] | None = None
     """The job whose answers the call keeps."""
 
@@ -66,8 +59,6 @@ class Cluster(Backend):
             text = _have_changed(differing)
         else:
             text = f"its code or a value that it reads ({_listed(names)}) has changed" if names else changes[0].text
-        if self._has_same_answers(job):
-            text += " and the last script has used the answers (under a run_name=, such a change keeps them)"
         return [Change("code", text)]
 
     def data_changes(self, job: Mapping[str, Any]) -> list[Change]:
@@ -84,42 +75,25 @@ class Cluster(Backend):
         return {**normalized, **differences.labels_of(self.call.code.values, self._kept, self._overlooked)}
 
     def _is_equivalent(self, job: Mapping[str, Any]) -> bool:
-        # The user of a notebook repeats a cell to get the same answers.
-        own = delivered.pending_mark(job["id"]) if job["state"] == "done" and not is_interactive() else None
-        mark = own or self._stored_mark(job)
-        return (mark is None or delivered.allows(mark, job, self.call)) and self._has_same_answers(job)
-
-    def _has_same_answers(self, job: Mapping[str, Any]) -> bool:
         return same_code.is_equivalent(job, self.call.code.normalized, lambda: self._uses_assigned(job))
-
-    def _stored_mark(self, job: Mapping[str, Any]) -> str | None:
-        return job["labels"].get(delivered.LABEL)
-
-    def mark_store(self, id: str) -> Callable[[str], None]:
-        """Returns a function that stores the job's mark of delivered.py, even after the call has ended."""
-        return partial(_label_delivered, self.client._nodes, id)
 
     def _uses_assigned(self, job: Mapping[str, Any]) -> bool:
         """Always True, since a cluster does not know where the function has written."""
         return True
 
-    def on_decision(self, decision: Decision, facts: Facts) -> None:
-        job, is_repeated = decision.job, self.call.key in _made
+    def on_plan(self, action: str, job: Mapping[str, Any] | None, notices: Sequence[Mapping[str, str]]) -> None:
+        is_repeated = self.call.key in _made
         _made.add(self.call.key)
-        kept = job if job is not None and decision.action != "start-over" and job.done + job.absent_rows > 0 else None
-        self._has_other_credential = kept is not None and same_code.has_other_credential(kept.json, self.call.code.normalized)
-        self._kept = None if kept is None else kept.json
-        if kept is not None:
-            self._overlooked = self._other_differences(kept.json)
-            self._has_older_answers = any(change.kind == "newer-answers" for change in kept.changes)
-        if job is None:
-            return
-        if decision.action == "reuse":
-            self.say(decision_text.reused(job))
-        elif decision.action != "start-over":
-            self._on_found(job.json)
-        elif job.done > 0 and not (is_repeated and decision_text.is_unrelated(job, facts)):
-            self.say(decision_text.started_over(decision, facts))
+        self._kept = kept = job if job is not None and _has_answers(job) else None
+        self._has_other_credential = kept is not None and same_code.has_other_credential(kept, self.call.code.normalized)
+        self._overlooked = [] if kept is None else self._other_differences(kept)
+        if job is not None and action != "reuse":
+            self._on_found(job)
+        elif job is not None and all(notice["kind"] != "amended" for notice in notices):
+            self.say(f"the rows that job {job['id']} has done keep their answers")
+        for notice in notices:
+            if notice["kind"] != "stored" and not (is_repeated and notice["kind"] == "other-items"):
+                self.say(notice["text"])
         if self._has_other_credential:
             self.say("earlier answers had another credential. If it was that of another account, pass again=True")
 
@@ -135,7 +109,6 @@ class Cluster(Backend):
         others = [name for name in names if not name.startswith(LOST)]
         parts = [f"what earlier rows wrote to {_listed(lost)} is gone"] if lost else []
         parts += [f"earlier answers had another {_listed(others, OVERLOOKED_SHOWN)}"] if others else []
-        parts += ["the reused rows have older answers, from before the interrupted call"] * self._has_older_answers
         if parts:
             self.say("; ".join(parts))
 
@@ -175,11 +148,6 @@ class Cluster(Backend):
 
     def close(self, *, at_once: bool) -> None:
         """Does nothing, since a cluster outlives the call."""
-
-
-def _label_delivered(nodes: Nodes, id: str, mark: str) -> None:
-    with _ignoring("FORBIDDEN", "BAD_LABEL", "JOB_NOT_FOUND"):
-        nodes.call("PATCH", f"/v1/jobs/{id}", {"labels": {delivered.LABEL: mark}}, timeout=delivered.TIMEOUT_SECONDS)
 
 
 def _has_answers(job: Mapping[str, Any]) -> bool:

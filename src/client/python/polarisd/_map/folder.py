@@ -13,18 +13,19 @@ from contextlib import suppress
 from functools import cached_property, partial
 from typing import Any, Callable, Mapping, Sequence, TypeVar
 
+from .._rerun.backend import Change
 from .._rerun.call import MAP_IDS_MAX, derived_id
-from .._rerun.facts import Change, Decision, Facts
 from .._upgrade import text_keys
 from ..callee._data_files import SUFFIX
 from ..client import PolarisClient
+from ..code._logs import is_log
 from ..code._prepared import PICKLE
 from ..code.files import is_within
 from ..code.functions import _is_installed
 from ..errors import PolarisError, _ignoring
 from ..transport import Nodes
 from ..types import Job
-from . import credential_files, delivered, row_files, same_code
+from . import credential_files, row_files, same_code
 from .answer_files import AnswerFiles
 from .child import Child
 from .cluster import LOST, Cluster, _has_answers, _listed, _made
@@ -32,14 +33,16 @@ from .script_call import OBJECTS_LABEL, ScriptCall
 
 T = TypeVar("T")
 COMPUTED_LABEL = "map-variables"
+DELIVERED_SUFFIX = ".delivered"
+"""This file beside the record of opened files says that the job's answers were delivered. Its node has ended by then, so the label stays."""
 
 
 class Folder(Cluster):
     packs_values = True
-    hands_over_once = False
+    is_local = True
 
     def __init__(self, call: ScriptCall, child: Child) -> None:
-        self._child, self._opened = child, child.ask("open", _open_request(call, child.cwd))
+        self._child, self._opened = child, _open(call, child)
         child.is_reusable = self._opened["isReusable"]
         self._is_closed = False
         if self._opened["isNew"] and (call.has_binary_keys or not call.has_long_rows or call.run_name is not None):
@@ -68,12 +71,18 @@ class Folder(Cluster):
 
     def jobs_of(self, label: str, key: str) -> Sequence[Mapping[str, Any]]:
         jobs = list(super().jobs_of(label, key)) if self._own else []
-        for job in (other["job"] for other in self._latest.values() if other["job"]["labels"].get(label) == key):
-            # No process works on that run, even if its script was killed.
-            jobs.append({**job, "state": "paused"} if job["state"] in ("pending", "running") else job)
+        jobs += (_as_stopped(other["job"]) for other in self._latest.values() if other["job"]["labels"].get(label) == key)
         return sorted(jobs, key=lambda job: job["createdAt"], reverse=True)
 
-    def was_deleted(self, found: Mapping[str, Any] | None) -> bool:
+    def jobs_over(self, rows_key: str) -> Sequence[Mapping[str, Any]]:
+        return super().jobs_over(rows_key) if self._own else []
+
+    def unnamed_jobs(self) -> Sequence[Mapping[str, Any]]:
+        found = self._child.ask("newest", {"runId": self.call.without_name().run_id})
+        self._latest.update({other["job"]["id"]: other for other in found})
+        return [_as_stopped(other["job"]) for other in found]
+
+    def was_removed(self, same_rows: Sequence[Mapping[str, Any]], same_call: Sequence[Mapping[str, Any]]) -> bool:
         """Whether the latest run of an at-most-once call was removed, although it was unfinished or the call asks for its rows."""
         removed, earlier = self._opened["removed"], self._opened["earlier"]
         if removed is None or self._own or self.call.delivery != "at-most-once":
@@ -106,18 +115,9 @@ class Folder(Cluster):
         paths = self._changed_files(job)
         if not paths and call.has_rows_of(job):
             named = self._without_repairs(job, row_files.named_and_changed(self._named_paths, self._record(id), self._child.cwd, job["finishedAt"]))
-            # A script may write such a file at each start, so an interrupted job would never end.
-            paths = named if job["finishedAt"] is not None else []
-            self._changed[id] += named
-        lost = self._child.ask("scratch", {**self._of_run(id), "reused": job.get("reused")})
-        self._changed[id] += [f"{LOST}${one['variable']}" for one in lost]
-        outputs = row_files.lost_outputs(self._record(id), self._child.cwd)
-        self._changed[id] += [LOST + path for path in (*list(outputs)[:1], *row_files.emptied_logs(self._record(id), self._child.cwd))]
-        # A file that is gone may have been collected, and an emptied one may only show progress. So neither causes a refusal.
-        may_repeat = call.run_name is None and call.delivery in (None, "at-least-once")
-        emptied = [path for path, is_emptied in outputs.items() if is_emptied and may_repeat]
-        emptied += (f"${one['variable']}" for one in lost if one["isChange"])
-        changes += self._change_of(job, "opened-files", [*paths, *(LOST + name for name in emptied)])
+            paths = [path for path in named if not is_log(path, "")]
+        changes += self._change_of(job, "opened-files", paths)
+        changes += self._lost_files(job)
         if job["labels"].get(OBJECTS_LABEL) != call.code.objects and not self._is_equivalent(job):
             # In another process equal objects may have other pickles, so this proves little about a job that was only interrupted.
             is_interrupted = id in self._own and job["state"] != "done" and job["progress"]["failed"] == 0 and call.key not in _made
@@ -127,20 +127,30 @@ class Folder(Cluster):
             changes.append(Change("code", "an environment variable whose name it computes has changed"))
         return changes
 
+    def _lost_files(self, job: Mapping[str, Any]) -> list[Change]:
+        """Finds the data that done rows have written and that is lost. Logs and the litter of a scratch folder are only named."""
+        id, cwd = job["id"], self._child.cwd
+        scratch = self._child.ask("scratch", {**self._of_run(id), "reused": job.get("reused")})
+        outputs = row_files.lost_outputs(self._record(id), cwd)
+        names = (*(f"${one['variable']}" for one in scratch), *list(outputs)[:1], *row_files.emptied_logs(self._record(id), cwd))
+        self._changed[id] += [LOST + name for name in names]
+        # The user has asked to keep the answers of earlier runs, whose files may have been collected.
+        is_kept = (self.call.run_name is not None or self.call.reuse) and job["finishedAt"] is not None
+        if is_kept and job["state"] == "done":
+            return []
+        lost = [path for path, is_emptied in outputs.items() if is_emptied or not is_kept]
+        lost += (f"${one['variable']}" for one in scratch if one["isChange"])
+        return [Change("lost-files", f"what they wrote to {_listed(lost)} is gone")] if lost else []
+
     @cached_property
     def _named_paths(self) -> list[str]:
         return row_files.named_paths([*self.call.items, *map(json.dumps, self.call.code.texts)], self._child.cwd)
 
-    def _has_same_answers(self, job: Mapping[str, Any]) -> bool:
-        # A script that has cleared its outputs and differs in any way begins new work, unless its run name says otherwise.
-        is_cleared = self.call.run_name is None and row_files.lost_outputs(self._record(job["id"]), self._child.cwd)
-        return super()._has_same_answers(job) and not is_cleared
+    def is_delivered(self, job: Mapping[str, Any]) -> bool:
+        return os.path.exists(self._record(job["id"]) + DELIVERED_SUFFIX) or super().is_delivered(job)
 
-    def _stored_mark(self, job: Mapping[str, Any]) -> str | None:
-        return next(row_files._lines(self._record(job["id"]) + delivered.SUFFIX), None)
-
-    def mark_store(self, id: str) -> Callable[[str], None]:
-        return partial(_write_mark, self._record(id) + delivered.SUFFIX)
+    def mark_store(self, id: str) -> Callable[[], None]:
+        return partial(_write_mark, self._record(id) + DELIVERED_SUFFIX)
 
     def code_labels(self) -> dict[str, str]:
         computed = self.call.code.computed
@@ -185,16 +195,14 @@ class Folder(Cluster):
         ranges = self.client_of(job["id"]).request("GET", f"/v1/jobs/{job['id']}/ranges")
         return paths if ranges.get("hasMoreRanges") else row_files.without_repairs(paths, self.call.items, ranges["done"])
 
-    def on_decision(self, decision: Decision, facts: Facts) -> None:
-        self._reused = decision.job.id if decision.job is not None and decision.action == "reuse" else None
-        if self.call.is_temporary and self.call.key not in _made:
+    def on_plan(self, action: str, job: Mapping[str, Any] | None, notices: Sequence[Mapping[str, str]]) -> None:
+        call = self.call
+        self._reused = job["id"] if job is not None and action == "reuse" else None
+        if call.is_temporary and call.key not in _made:
             self.say("it is sent by cloudpickle, so each call starts over unless it has a name= or run_name=")
-        if decision.action == "start-over" and not facts.again and self._opened["wasRemoved"] and not self._own:
-            self.say("starting over, since its earlier answers have been cleaned up")
-            decision = decision._replace(job=None)
-        super().on_decision(decision, facts)
+        super().on_plan(action, job, notices)
         if self.found is not None and self.found["finishedAt"] is not None:
-            self.answer_files = AnswerFiles(self.found["finishedAt"], self._child.cwd)
+            self.answer_files = AnswerFiles(self.found["finishedAt"], self._child.cwd, is_accepted=call.amend or call.reuse or call.run_name is not None)
 
     def work(self, id: str) -> None:
         self._own.add(id)
@@ -245,7 +253,8 @@ class Folder(Cluster):
             self.has_changed_files = True
             if not self.call.amend and (mixed := sorted(row_files.mixed(self._record(id)).intersection(changed))):
                 why = f"{_listed(mixed)} changed between two rows, so the answers come from two contents"
-                advice = "Repeat the call" if self.call.run_name is None else "Pass again=True to run all rows"
+                is_redone = self.call.run_name is None and job["state"] == "done" and not self.call.has_effects
+                advice = "Repeat the call" if is_redone else "Pass again=True to run all rows"
                 self.mixed = PolarisError("WRONG_STATE", f"{why}. {advice}, or pass amend=True to keep them")
             self.say(f"warning: {_listed(changed)} changed during this call, so some answers came from the earlier content")
         # Cancel the run's paused jobs, which were kept in case an edit was undone. A run with an unfinished job is never cleaned up.
@@ -275,6 +284,20 @@ class _ChildNode(Nodes):
         return super().retry(while_alive, **options)
 
 
+def _open(call: ScriptCall, child: Child) -> Mapping[str, Any]:
+    try:
+        return child.ask("open", _open_request(call, child.cwd))
+    except PolarisError as error:
+        if error.code != "RUN_REMOVED":
+            raise
+        raise PolarisError(error.code, f"{error.detail}. Pass again=True to run all rows. Only the answers of a run_name are never cleaned up") from None
+
+
+def _as_stopped(job: Mapping[str, Any]) -> Mapping[str, Any]:
+    """No process works on the job of another run, even if its script was killed."""
+    return {**job, "state": "paused"} if job["state"] in ("pending", "running") else job
+
+
 def _open_request(call: ScriptCall, cwd: str) -> dict[str, Any]:
     """Builds the request that opens the run. A script may open files anywhere, so all are watched but those of the system and of installed packages."""
     own = [path for path in dict.fromkeys(map(os.path.abspath, sys.path)) if os.path.isdir(path) and not _is_installed(os.path.join(path, ""))]
@@ -297,7 +320,8 @@ def _open_request(call: ScriptCall, cwd: str) -> dict[str, Any]:
         **call.machines,
         "again": call.again,
         "reuses": call.reuse or call.amend,
-        "hasEffects": call.delivery not in (None, "at-least-once"),
+        "keepsAnswers": call.reuse,
+        "hasEffects": call.has_effects,
         "isTemporary": call.is_temporary,
     }
 
@@ -312,7 +336,7 @@ def _pause_all(client: PolarisClient) -> set[str]:
     return {job["id"] for job in jobs}
 
 
-def _write_mark(path: str, mark: str) -> None:
+def _write_mark(path: str) -> None:
     # A later call of the script may have cleaned the run up.
-    with suppress(OSError), open(path, "w") as file:
-        json.dump(mark, file)
+    with suppress(FileNotFoundError), open(path, "w"):
+        pass

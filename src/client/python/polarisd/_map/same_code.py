@@ -9,6 +9,7 @@ import json
 import os
 import struct
 from contextlib import suppress
+from functools import partial
 from typing import Any, Callable, Mapping
 
 from ..code._prepared import NormalizedCode
@@ -81,7 +82,8 @@ def uses_assigned(nodes: Nodes, id: str, record: str, cwd: str, code: Normalized
     forms += [struct.pack(kind, int(value)) for value in values if value.isdecimal() and len(value) < 10 for kind in "qd"]
     with _ignoring("NO_RESULT"):
         window = b""
-        for piece in _pieces(whole_or_part(lambda **part: nodes.call("GET", f"/v1/jobs/{id}/result", query=part, headers={"Accept": ARROW}, stream=SILENCE_SECONDS, long=True))):
+        fetch = partial(nodes.call, "GET", f"/v1/jobs/{id}/result", headers={"Accept": ARROW}, stream=SILENCE_SECONDS, long=True)
+        for piece in _pieces(whole_or_part(lambda **part: fetch(query=part))):
             window = window[-OVERLAP_BYTES:] + piece
             if any(form in window for form in forms):
                 return True

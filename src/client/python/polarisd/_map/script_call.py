@@ -45,6 +45,11 @@ class ScriptCall(Call):
         """The node derives the id of a named run itself, so that it is the same as for `polaris run`."""
         return str(uuid.UUID(self.rows_key)) if self.run_name is None else derived_id(f"name {self.run_name}")
 
+    def without_name(self) -> ScriptCall:
+        other = super().without_name()
+        other.has_binary_keys = self._local_entry is not None and self.has_long_rows and not other._has_run_with_text_keys()
+        return other
+
     def _has_run_with_text_keys(self) -> bool:
         """Whether a run has this call's keys in their old form (_upgrade/text_keys.py). A copy of the call computes them, since keys are cached."""
         other = copy.copy(self)

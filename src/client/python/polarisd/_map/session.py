@@ -13,15 +13,14 @@ import time
 from contextlib import nullcontext, suppress
 from typing import Any, Generator, Iterator, Mapping, Sequence
 
-from .. import _ending
-from .._answers import LOOK_SECONDS, is_stalled, pages
-from .._rerun.decision_text import AMEND_ADVICE
+from .._answers import AMEND_ADVICE, LOOK_SECONDS, is_stalled, pages
+from .._rerun import delivered
 from .._rerun.driver import Driver
 from ..callee._differences import GLOBALS, LOST_CLASS
 from ..client import PolarisClient
 from ..errors import _RESUMABLE, PolarisError
 from ..process_local import ProcessLocal
-from . import delivered, unread
+from . import unread
 from .child import Child, close_idle
 from .cluster import Cluster, _listed
 from .display import Display
@@ -56,8 +55,6 @@ def answers(
     next(source)
     if session.display is not None:
         unread.working.add(session)
-    if delivered.mark_of(call) is not None and not unread.is_interactive():
-        _ending.watch()
     _exit_in_subprocess.get()
     return unread.tracked(source, session)
 
@@ -91,20 +88,23 @@ def _session_of(call: ScriptCall, child: Child | None, url: str | Sequence[str] 
                     child.release()
                 return other
         other.close()
+    delivery = delivered.Delivery(call)
     backend = Cluster(call, PolarisClient(url)) if child is None else Folder(call, child)
-    session = _open.get()[key] = Session(key, backend, progress)
+    session = _open.get()[key] = Session(key, backend, delivery, progress)
     return session
 
 
 class Session:
-    def __init__(self, key: str, backend: Cluster, progress: bool | None) -> None:
+    def __init__(self, key: str, backend: Cluster, delivery: delivered.Delivery, progress: bool | None) -> None:
         self._key, self._call, self._backend = key, backend.call, backend
+        self._delivery = delivery
         self.readers: set[object] = set()
         self.is_complete = False
         self._id = Driver(backend).start()
-        self._is_done = backend.found is not None and backend.found["state"] == "done"
+        self._job = backend.found
+        """The job as it was last seen."""
         self.display: Display | None = None
-        if not self._is_done:
+        if self._job is None or self._job["state"] != "done":
             self.display = Display(backend, self._id, progress, self._observe)
             backend.work(self._id)
             self.display.start()
@@ -141,13 +141,17 @@ class Session:
             self._require_workers()
             time.sleep(pause)
             pause = min(1.2 * pause, LOOK_SECONDS)
-        for page in pages(self._backend.client._nodes, self._id, self._call.items, return_exceptions, is_stuck=job["progress"]["done"] == 0 or is_stalled(job)):
+        is_stuck = job["progress"]["done"] == 0 or is_stalled(job)
+        for page in pages(self._backend.client._nodes, self._id, self._call.items, return_exceptions, self._on_end, is_stuck=is_stuck):
             if not page:
                 self._require_workers()
             if self._backend.answer_files is not None and (note := self._backend.answer_files.check(page)) is not None:
                 self._backend.say(note)
             yield page
             self._require_open()
+
+    def _on_end(self, job: Mapping[str, Any]) -> None:
+        self._job = job
 
     def _require_workers(self) -> None:
         if self._backend.failure is not None and not is_stalled(self._backend.client.show(self._id)):
@@ -178,8 +182,10 @@ class Session:
             raise
         finally:
             self._backend.close(at_once=False)
-        if (self.is_complete or self._is_done) and (mark := delivered.mark_of(self._call)) is not None:
-            delivered.note(self._id, mark, self._backend.mark_store(self._id))
+        # A script that exits with 0 has all the answers that it wants, even if it has left its loop early.
+        is_delivered = (self.is_complete or self._delivery.waits_for_exit) and self._backend.mixed is None
+        if is_delivered and self._job is not None and not self._call.is_temporary:
+            self._delivery.note(self._job, self._backend.mark_store(self._id))
         self._backend.say_last_line()
 
     def _stop(self, display: Display) -> None:
@@ -192,8 +198,8 @@ class Session:
                 job = self._backend.stop(self._id, self.is_complete)
         finally:
             display.close()
-        self._is_done = job is not None and job["state"] == "done"
-        if job is None or self._is_done:
+        self._job = job or self._job
+        if job is None or job["state"] == "done":
             return
         progress = f"{job['progress']['done']:,} of {len(self._call.items):,} rows done"
         if not self.is_complete:
@@ -207,7 +213,7 @@ class Session:
             return "with run_name=, such a call can be continued"
         same = "the same call without again=True" if call.again else "the same call"
         if job["state"] == "cancelled" or self._backend.has_changed_files:
-            return f"{same} keeps them if it has amend=True"
+            return f"{same} needs amend=True to keep them"
         if progress["done"] + progress["uncertain"] == progress["total"] and progress["uncertain"] > 0:
             return f"the others may have taken effect, so {same} does not run them"
         return f"{same} continues" + (f". {AMEND_ADVICE}" if progress["done"] > 0 and not call.amend else "")
@@ -229,8 +235,9 @@ def _at_exit(_status: unread.ExitStatus) -> None:
                 unread.finish(only_dropped=False)
         for session in list(_open.get().values()):
             session.close()
-        if _ending.is_well() and not unread.has_failed():
-            delivered.store_all()
+        if unread.has_failed():
+            delivered.forget_all()
+        delivered.store_all()
     finally:
         close_idle()
 

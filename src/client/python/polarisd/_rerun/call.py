@@ -6,13 +6,14 @@ with long rows hashes their buffers instead of their text, if no run has the oth
 
 from __future__ import annotations
 
+import copy
 import hashlib
 import json
 import unicodedata
 import uuid
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any, Mapping, Sequence
+from typing import Any, Mapping, Sequence, TypeVar
 
 from .._item_text import Packed, as_text
 from ..code._fingerprint import has_code
@@ -27,13 +28,16 @@ WORK_LABEL = "map-work"
 """This label is equal for calls of one function over the same rows and with the same title, whatever their options are."""
 PREVIOUS_LABEL = "map-previous"
 """The id of the previous job of the call, if this one has started over because its rows differ."""
+ADOPTER_LABEL = "map-adopted-by"
+"""The name of the run that has adopted this unnamed job."""
 NAME_LABEL = "polaris-run-name"
 RUN_NAME_CHARACTERS_MAX = 128
 """Maximum length of a run's name, which must fit into the value of a label."""
 MAP_IDS_MAX = 1000
-"""Maximum job ids that a call tries. Each job that was deleted or got other code uses one up, and so does the same call in another namespace."""
+"""Maximum job ids that a call tries. The same call in another namespace uses one up."""
 HASHED_PARTS = 4
 """Number of parts in which long rows are hashed in parallel. Changing it changes their keys."""
+Self = TypeVar("Self", bound="Call")
 
 
 @dataclass
@@ -57,6 +61,14 @@ class Call:
     def delivery(self) -> str | None:
         return self.fields["options"].get("delivery")
 
+    @property
+    def has_effects(self) -> bool:
+        return self.delivery not in (None, "at-least-once")
+
+    @property
+    def dataset(self) -> str:
+        return f"map-{self.rows_key}-{self.archive.version[:16]}"
+
     @cached_property
     def key(self) -> str:
         return self._key_with(self.fields["metadata"], self.delivery)
@@ -73,6 +85,13 @@ class Call:
     @property
     def work_key(self) -> str:
         return self._digests[1]
+
+    def without_name(self: Self) -> Self:
+        other = copy.copy(self)
+        other.run_name = None
+        for cached in ("rows_key", "_digests"):
+            vars(other).pop(cached, None)
+        return other
 
     def is_call_of(self, job: Mapping[str, Any]) -> bool:
         """Whether the call would have the job's key if it used the job's chunk size and delivery. The delivery may have been left unstated."""

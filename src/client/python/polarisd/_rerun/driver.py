@@ -1,15 +1,10 @@
-"""The driver acts on the decision of the planner: it continues the job of a call, or submits a new one.
-
-A change that `amend` accepts always gets a new job, which takes over the answers. So a job has one version of the code, and the
-next call finds no change. So does another chunk size without a name, unless the job is running: other callers may wait for it.
-"""
+"""The driver asks a node for the plan of a call (src/client/map/plan-map.ts), and acts on it: it continues a job, or submits a new one."""
 
 from __future__ import annotations
 
 import time
 import uuid
-from functools import partial
-from typing import Any, Callable, Mapping, Sequence
+from typing import Any, Mapping, Sequence
 
 from .. import tables
 from .._answers import AWAITED_PAUSES, LOOK_SECONDS
@@ -18,14 +13,10 @@ from .._item_text import as_text
 from ..code import _fingerprint
 from ..code.sending import with_code
 from ..errors import PolarisError, _ignoring
-from . import decision_text
 from .backend import Backend
-from .call import CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, PREVIOUS_LABEL, ROWS_LABEL, WORK_LABEL, derived_id
-from .facts import Comparison, Facts, PreviousJob
-from .kept_options import kept_options
-from .newer_answers import find_newer_answers
-from .planner import plan
-from .previous import facts_under_name, json_form, unnamed_facts
+from .call import ADOPTER_LABEL, CALL_LABEL, MAP_IDS_MAX, NAME_LABEL, PREVIOUS_LABEL, ROWS_LABEL, WORK_LABEL, derived_id
+from .delivered import UNREAD_LABEL
+from .history import History, json_form
 
 REUSE_SECONDS = 3600
 """Timeout of requests for reuse. The leader compares the rows of two jobs, and copies the answers, before it responds."""
@@ -33,6 +24,8 @@ INPUT_SECONDS = 3600
 """Lifetime of the input dataset. A job keeps its rows, so their dataset only has to outlast the submit."""
 NAME_ATTEMPTS = 3
 """Maximum attempts to start a named run. A call plans again if another client has submitted under its name meanwhile."""
+QUESTIONS_MAX = 1000
+"""A plan needs a few comparisons for each of at most 80 jobs."""
 JOB_LABELS_MAX = 16
 """A node refuses a job with more labels."""
 CONTROLS = ("priority", "weight", "maxConcurrency", "parallel", "pointsPerSecond", "rate", "limits", "budget", "tolerate", "pauseAfter")
@@ -51,8 +44,8 @@ class Driver:
         self._datasets: set[str] = set()
         """The rows are stored under these names, with or without the column `buffers`."""
         self._kept_options: Mapping[str, Any] = {}
-        self._previous: PreviousJob | None = None
-        """The job that a new one follows with other rows."""
+        self._previous: str | None = None
+        """The id of the job that a new one follows with other rows."""
         self._rerun_at: Sequence[Sequence[int]] | None = None
 
     def start(self) -> str:
@@ -62,63 +55,75 @@ class Driver:
             raise PolarisError("BAD_OPTION", "map takes no dryRun, since a dry run has no answers")
         if call.again and call.reuse:
             raise PolarisError("BAD_OPTION", "again runs all rows, and reuse does not")
-        if call.run_name is None:
-            jobs = self._list(ROWS_LABEL, call.rows_key)
-            return self._drive(unnamed_facts(self._backend, jobs), partial(self._submit_unnamed, jobs))
-        for _ in range(NAME_ATTEMPTS - 1):
+        for _ in range(0 if call.run_name is None else NAME_ATTEMPTS - 1):
             with _ignoring("SPEC_CONFLICT"):
-                return self._start_named(call.run_name)
-        return self._start_named(call.run_name)
+                return self._start()
+        return self._start()
 
-    def _start_named(self, name: str) -> str:
-        jobs = (job for job in self._list(NAME_LABEL, name) if "named" in job)
-        newest = next((job for job in jobs if job["named"]["name"] == name and job["named"]["isNewest"]), None)
-        return self._drive(facts_under_name(self._backend, newest), partial(self._submit_named, name, newest))
-
-    def _drive(self, facts: Facts, submit: Callable[[str | None, str | None], str]) -> str:
-        # The planner asks only for comparisons that it lacks, so the loop ends.
-        while (decision := plan(facts)).action == "compare":
-            for one in decision.jobs:
-                one.is_compared, one.comparison = True, self._compare(one.json)
-        if decision.action == "reuse" and (older := decision.job) and (newer := find_newer_answers(facts, older, self._digest_answers)):
-            older.changes = [*older.changes, newer]
-            decision = plan(facts)
-        if decision.action == "refuse":
-            raise decision_text.refusal(decision)
-        job = None if decision.action == "start-over" else decision.job
-        if job is not None and (job.changes or (self._has_other_labels(job.json) and job.state != "running")):
-            decision = decision._replace(action="reuse")
-        # Equivalent code may have a renewed credential, which the remaining rows need.
-        if job is not None and decision.action == "continue" and not self._call.has_code_of(job.json):
-            decision = decision._replace(action="reuse")
-        if job is None and facts.other_call is not None:
-            self._backend.say(decision_text.other_call(facts.other_call))
-            decision = decision._replace(job=None)
-        self._backend.on_decision(decision, facts)
-        if decision.repeated is not None:
-            self._backend.say(f"{decision_text.repetition(decision.repeated)}, and they run again")
-        self._previous = decision.job if decision.reason == "other-rows" else None
-        self._kept_options = {} if job is None else kept_options(self._backend, job)
+    def _start(self) -> str:
+        history = History(self._backend)
+        plan = self._plan(history)
+        job = None if plan["job"] is None else history.job(plan["job"])
+        self._backend.on_plan(plan["action"], job, plan["notices"])
+        self._previous, self._kept_options, self._rerun_at = plan.get("previous"), plan.get("options", {}), plan.get("rerunAt")
         if job is None:
-            return self._submit(submit, None)
-        if decision.action == "reuse":
+            return self._submit(history, None)
+        if plan["action"] == "reuse":
             self._drain(job)
-            self._rerun_at = job.rerun_at
-            return self._submit(submit, job.json)
-        if (age := decision_text.answer_age(job, time.time())) is not None:
-            self._backend.say(age)
-        if decision.action == "continue":
-            self._continue(job.json)
-        return job.id
+            return self._submit(history, job)
+        if plan["action"] == "continue":
+            self._continue(job)
+        return job["id"]
 
-    def _submit(self, submit: Callable[[str | None, str | None], str], reused: Mapping[str, Any] | None) -> str:
+    def _plan(self, history: History) -> Mapping[str, Any]:
+        """Repeats the request with the comparison that the node asks for, until it has the plan (src/http/maps/map-plan.ts)."""
+        backend = self._backend
+        request: dict[str, Any] = {"language": "python", "call": history.json(), "changes": {}, "comparisons": {}, "digests": []}
+        for _ in range(QUESTIONS_MAX):
+            response = self._request_plan(request)
+            if "plan" in response:
+                return response["plan"]
+            question = response["question"]
+            job = history.job(question["job"])
+            if question["field"] == "changes":
+                changes = (*backend.code_changes(job), *backend.data_changes(job))
+                # A file name may have bytes that are not UTF-8.
+                request["changes"][job["id"]] = [{"kind": kind, "text": text.encode(errors="backslashreplace").decode()} for kind, text in changes]
+            elif question["field"] == "comparisons":
+                request["comparisons"][job["id"]] = self._compare(job)
+            else:
+                request["digests"].append(self._digest_answers(job, question["answersAt"]))
+        raise PolarisError("WRONG_STATE", f"the node has no plan for this map after {QUESTIONS_MAX} comparisons; nothing ran")
+
+    def _request_plan(self, request: Mapping[str, Any]) -> Mapping[str, Any]:
+        try:
+            return self._client._nodes.call("POST", "/v1/maps/plan", request).json()
+        except PolarisError as error:
+            if error.code != "NOT_FOUND":
+                raise
+            raise PolarisError("WRONG_STATE", "the node is older than this Python package, and needs an upgrade to run its map; nothing ran") from None
+
+    def _submit(self, history: History, reused: Mapping[str, Any] | None) -> str:
         """Submits the job. Rows compare equal only in the same encoding, so it uses the encoding of the job whose answers it reuses."""
-        id = None if reused is None else reused["id"]
+        call, id = self._call, None if reused is None else reused["id"]
+        binary = None
         if reused is not None and _has_buffers(reused):
-            return submit(id, "all")
-        if self._backend.packs_values:
-            return submit(id, "all" if reused is None and self._call.has_long_rows else "answers")
-        return submit(id, None)
+            binary = "all"
+        elif self._backend.packs_values:
+            binary = "all" if reused is None and call.has_long_rows else "answers"
+        if call.run_name is None:
+            return self._submit_unnamed(history.same_rows, id, binary)
+        if history.newest is not None or id is None:
+            return self._submit_named(call.run_name, history.newest, id, binary)
+        try:
+            # The label keeps other names from adopting the job too.
+            self._backend.client_of(id).label(id, **{ADOPTER_LABEL: call.run_name})
+            return self._submit_named(call.run_name, None, id, binary)
+        except PolarisError as error:
+            # If the token or the leader allows no adoption, rows without effects run again.
+            if error.code not in ("FORBIDDEN", "BAD_LABEL", "BAD_REQUEST") or call.has_effects:
+                raise
+        return self._submit(history, None)
 
     def _has_other_labels(self, job: Mapping[str, Any]) -> bool:
         """Whether the job's rows label differs from the call's.
@@ -127,13 +132,10 @@ class Driver:
         """
         return self._call.run_name is None and job["labels"].get(ROWS_LABEL) != self._call.rows_key
 
-    def _list(self, label: str, value: str) -> list[Mapping[str, Any]]:
-        return list(self._client.list(limit=MAP_IDS_MAX, labels={label: value}))
-
     def _dataset(self, has_buffers: bool) -> str:
         """Returns the dataset's name, storing the rows on first use. `PolarisClient.store` would inspect each row, which takes longer than a short function."""
         call, nodes = self._call, self._client._nodes
-        name = f"map-{call.rows_key}-{call.archive.version[:16]}{'-binary' if has_buffers else ''}"
+        name = call.dataset + ("-binary" if has_buffers else "")
         if name not in self._datasets:
             items = call.items if has_buffers or not call.has_long_rows else list(map(as_text, call.items))
             body = ItemStream(items, has_buffers)
@@ -147,17 +149,16 @@ class Driver:
         metadata = fields["metadata"] if binary is None else {**fields["metadata"], "binary": binary}
         return {**fields, "metadata": metadata, "options": {**self._kept_options, **fields["options"]}, "input": self._dataset(binary == "all")}
 
-    def _compare(self, job: Mapping[str, Any]) -> Comparison | None:
+    def _compare(self, job: Mapping[str, Any]) -> Mapping[str, Any] | None:
         # Another script may have just begun to continue a local job.
         with _ignoring("ALREADY_RUNNING"):
-            found = self._request_comparison(job)
-            return Comparison(found["done"], found["begun"], found["isRepair"], found["rows"], found.get("doneRanges"), found.get("begunRanges", ()))
+            return self._request_comparison(job)
         return None
 
-    def _digest_answers(self, job: PreviousJob, rows: Sequence[Sequence[int]]) -> str | None:
+    def _digest_answers(self, job: Mapping[str, Any], rows: Sequence[Sequence[int]]) -> str | None:
         # The job may have emitted the answers of several rows together.
         with _ignoring("WRONG_STATE"):
-            return self._request_comparison(job.json, answersAt=rows)["answersDigest"]
+            return self._request_comparison(job, answersAt=rows)["answersDigest"]
         return None
 
     def _request_comparison(self, job: Mapping[str, Any], **fields: object) -> Mapping[str, Any]:
@@ -165,49 +166,46 @@ class Driver:
         self._backend.client_of(job["id"])
         return self._client._nodes.call("POST", f"/v1/jobs/{job['id']}/compare", body, timeout=REUSE_SECONDS, long=True).json()
 
-    def _drain(self, job: PreviousJob) -> None:
+    def _drain(self, job: Mapping[str, Any]) -> None:
         """Waits for the job's tasks to end. After a pause or a cancel they end within seconds, or with the session of their worker."""
-        client = self._backend.client_of(job.id)
-        if job.state == "running":
+        client = self._backend.client_of(job["id"])
+        if job["state"] in ("pending", "running"):
             with _ignoring("WRONG_STATE"):
-                client.pause(job.id)
-        while client.show(job.id)["progress"]["leased"] > 0:
+                client.pause(job["id"])
+        while client.show(job["id"])["progress"]["leased"] > 0:
             time.sleep(LOOK_SECONDS)
 
     def _labels(self, own: Mapping[str, str]) -> dict[str, str]:
         """Returns the job's labels. The user's labels take precedence over the optional ones if not all fit."""
         archive, labels = self._call.archive, {**self._call.fields["labels"], **own}
+        if len(labels) < JOB_LABELS_MAX and self._call.run_name is None:
+            labels[UNREAD_LABEL] = "true"
         if len(labels) < JOB_LABELS_MAX:
             labels[_fingerprint.LABEL] = _fingerprint.label_value(archive.version, archive.fingerprint)
         if len(labels) < JOB_LABELS_MAX and self._call.run_name is None:
             labels[WORK_LABEL] = self._call.work_key
         if len(labels) < JOB_LABELS_MAX and self._previous is not None:
-            labels[PREVIOUS_LABEL] = self._previous.id
+            labels[PREVIOUS_LABEL] = self._previous
         for label, value in self._backend.code_labels().items():
             if len(labels) < JOB_LABELS_MAX:
                 labels[label] = value
         return labels
 
-    def _submit_unnamed(self, same_rows: list[Mapping[str, Any]], reused: str | None, binary: str | None) -> str:
+    def _submit_unnamed(self, same_rows: Sequence[Mapping[str, Any]], reused: str | None, binary: str | None) -> str:
         call = self._call
         fields = {**self._fields(binary), "labels": self._labels({ROWS_LABEL: call.rows_key, CALL_LABEL: call.key})}
-
-        def newest_id(jobs: list[Mapping[str, Any]]) -> str:
-            return next((job["id"] for job in jobs if call.has_code_of(job)), "")
-
         # The id follows from that of the previous job, so that concurrent calls submit one job.
-        id = newest_id(same_rows)
+        id = derived_id(f"{fields['input']} {same_rows[0]['id'] if same_rows else ''}")
         for _ in range(MAP_IDS_MAX):
-            id = derived_id(f"{fields['input']} {id}")
-            try:
+            job = None
+            with _ignoring("SPEC_CONFLICT"):
                 job = self._client.submit(code=call.archive, id=id, reuse=reused, rerun_at=self._rerun_at, **fields)
-                if not job.get("deleted") and call.has_code_of(job):
-                    return id
-            except PolarisError as error:
-                if error.code != "SPEC_CONFLICT":
-                    raise
-                if newest_id(self._list(ROWS_LABEL, call.rows_key)) == id:
-                    return id
+            with _ignoring("JOB_NOT_FOUND"):
+                job = job or self._client.show(id)
+            if job is not None and not job.get("deleted") and call.has_code_of(job):
+                return id
+            # The ids that follow a removed job may be those of all later runs.
+            id = str(uuid.uuid4()) if job is not None and job.get("deleted") else derived_id(f"{fields['input']} {id}")
         raise PolarisError("SPEC_CONFLICT", f"{MAP_IDS_MAX} ids of this call are taken: change its params")
 
     def _submit_named(self, name: str, newest: Mapping[str, Any] | None, reused: str | None, binary: str | None) -> str:
@@ -215,8 +213,8 @@ class Driver:
         body = {key: value for key, value in self._fields(binary).items() if value is not None}
         body.update(id=str(uuid.uuid4()), name=call.archive.name, labels=self._labels({NAME_LABEL: name}))
         body["named"] = {"name": name, "rows": call.rows_key, "previous": newest and newest["id"], "again": bool(call.again), "amend": bool(call.amend)}
-        if newest is not None and reused is not None:
-            body.update(reuse=reused, options={"delivery": newest["options"]["delivery"], **body["options"]})
+        if reused is not None:
+            body.update(reuse=reused, options={**({} if newest is None else {"delivery": newest["options"]["delivery"]}), **body["options"]})
         replaced = newest["id"] if newest is not None and reused is None and newest["finishedAt"] is None else None
         if replaced is not None:
             with _ignoring("WRONG_STATE"):
@@ -232,11 +230,7 @@ class Driver:
     def _continue(self, job: Mapping[str, Any]) -> None:
         """Continues an existing job. Uncertain rows may have taken effect, so only a user runs them again."""
         client, id, owns_jobs = self._client, job["id"], self._backend.owns_jobs
-        if job["options"]["delivery"] == "at-most-once" and job["reason"] == "restored":
-            why = f"the at-most-once job {id} was restored from a backup, and the points that it has left may have run after that backup"
-            command = f"retry {id} --uncertain" if job["state"] == "failed" else f"resume {id}"
-            raise PolarisError("WRONG_STATE", f"{why}; nothing ran. To run them anyway: polaris job {command}")
-        options = {**({"parallel": None, "maxConcurrency": None} if owns_jobs else {}), **self._call.fields["options"]}
+        options = self._backend.options()
         if self._apply_settings(job) and self._has_other_labels(job):
             with _ignoring("FORBIDDEN"):
                 client.label(id, **{ROWS_LABEL: self._call.rows_key, CALL_LABEL: self._call.key})

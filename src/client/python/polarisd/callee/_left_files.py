@@ -37,7 +37,7 @@ class LeftFiles:
         if path in self._sampled or len(self._pending) >= PENDING_MAX or not any(self._room.values()):
             return
         suffix = _suffix_of(absolute)
-        if self._room[suffix] > 0 and (is_appended or suffix == LEFT_SUFFIX):
+        if self._room[suffix] > 0 and (is_appended or (suffix == LEFT_SUFFIX and not _is_scratch(absolute))):
             self._pending[path] = absolute, is_appended, set(running)
 
     def ended(self, series: object) -> None:
@@ -51,6 +51,12 @@ class LeftFiles:
                 self._sampled.add(path)
                 with suppress(OSError), open(self._record + suffix, "a") as file:
                     file.write(f"\n{json.dumps([path, os.path.getsize(absolute) if is_appended else 0])}")
+
+
+def _is_scratch(path: str) -> bool:
+    """Whether the file is in a scratch folder. The node tells data from litter there (src/run/versions/scratch-files.ts)."""
+    folders = (os.path.join(os.path.abspath(folder), "") for folder in (os.environ.get("SLURM_TMPDIR"), os.environ.get("TMPDIR") or "/tmp") if folder)
+    return any(path.startswith(folder) and not os.path.join(os.getcwd(), "").startswith(folder) for folder in folders)
 
 
 def _suffix_of(path: str) -> str:

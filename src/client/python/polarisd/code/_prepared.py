@@ -66,8 +66,6 @@ class NormalizedCode(NamedTuple):
     """The working directory, if a value has it. It is one of the assigned values, since it may move."""
     variables: list[str]
     """The variables that have the other assigned values."""
-    unrenewed: str
-    """A digest of all but the credentials and the folder, with the unread fields and the ids. It is empty if there is neither."""
     former_digests: list[str]
     """The `digests` with the masks of _upgrade/former_masks.py."""
 
@@ -173,10 +171,8 @@ def _normalized(values: Normalized, variables: dict[str, str], describe: Callabl
     if masker.assigned or outputs:
         former = values.former()
         former_digests = _digests_of(former, [former.digest, _masked_variables(former, variables), describe(former)])
-    whole = (masker.credentials or masker.folder) and [values.with_all_fields().digest, digests[0], sorted(masker.assigned.values())]
-    unrenewed = hashlib.sha256(json.dumps(whole).encode()).hexdigest()[:16] if whole else ""
     files = account.credential_files() if (account := values.account()) else {}
-    return NormalizedCode(digests, _assigned_values(masker), files, masker.folder, list(masker.assigned), unrenewed, former_digests)
+    return NormalizedCode(digests, _assigned_values(masker), files, masker.folder, list(masker.assigned), former_digests)
 
 
 def _masked_variables(values: Normalized, variables: dict[str, str]) -> Any:
