@@ -285,7 +285,7 @@ export class PolarisClient {
   /**
    * Calls a function for each item on the cluster, and yields exactly one answer for each, in their order and as they
    * arrive: `undefined` if it returns nothing, and a list as one answer. The same call continues its job after a crash,
-   * and retries the items that failed.
+   * and retries the items that failed. Once all answers are read, the same call runs all items again.
    *
    * ```ts
    * for await (const answer of client.map('./score.ts', [{ id: 1 }, { id: 2 }])) console.log(answer);

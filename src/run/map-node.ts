@@ -218,7 +218,7 @@ export class MapNode {
     const previous = { earlier, older: older.slice(0, OLDER_JOBS_MAX), similar, removed: folder.tombstoneOf(command) };
     const found = { runId: id, runsDir: folder.runsDir, isNew, wasRemoved, ...previous };
     // The machines of `on` take far longer to start than this process. The Python package of 0.7.0 needs
-    // `watchesScratch` and `wasRemoved`.
+    // `watchesScratch`.
     return { ...folder.holderOf(id), ...found, isReusable: on.length === 0, watchesScratch: true };
   }
 

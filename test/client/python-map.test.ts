@@ -133,9 +133,9 @@ write("work.py", "def f(name): return 1")
 check(call(), [1], [], "starting over, since its code has changed")`,
     }));
 
-  test('gets new answers each time that it repeats a map, and its run does not grow', () =>
+  test('gets new answers and idempotency keys each time that it repeats a map, and its run does not grow', () =>
     passes({
-      'work.py': 'import uuid\ndef f(n): return uuid.uuid4().hex',
+      'work.py': 'def f(n, context): return context.idempotency_key',
       'main.py': `import glob
 from tools import *
 calls = [run("work.py:f", [1]) for _ in range(12)]
@@ -203,8 +203,8 @@ call()
 assert "overwritten" not in call()[2]
 write("part", "b")
 assert "'part', which was overwritten since. Pass amend=True" in refusal(call)
-write("part", "c")
-assert "overwritten" in call(amend=True)[2]`,
+assert "wrote to part is gone; nothing ran" in refusal(call)
+assert "although what they wrote to part is gone" in call(amend=True)[2]`,
     }),
   );
 

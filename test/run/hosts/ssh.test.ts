@@ -33,7 +33,7 @@ if __name__ == "__main__":
     try: list(polarisd.map(greet, ["Ada", "Bob"], on=sys.argv[1], slots=0))
     except polarisd.PolarisError as error: print(error.code, "GREETING" in error.detail)
     print(list(polarisd.map(greet, ["Ada", "Bob"], on=["false", sys.argv[1]], slots=0, env=["GREETING"])))
-    print(list(polarisd.map(greet, ["Ada", "Bob"])))
+    print(list(polarisd.map(greet, ["Ada", "Bob"], reuse=True)))
 `;
 
 const WORK = {

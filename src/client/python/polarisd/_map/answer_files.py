@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import time
 from contextlib import suppress
@@ -11,14 +12,16 @@ from typing import Any, Sequence
 from .._leaves import LeafSearch
 from ..errors import PolarisError
 
+OVERWRITTEN_SUFFIX = ".overwritten"
+"""This file beside the record of opened files has the name that was found. The next call needs it, since a retry moves the job's end."""
 SEARCHED_ANSWERS_MAX = 1000
 """The first answers are searched for paths, up to this many. Each path costs a system call."""
 
 
 class AnswerFiles:
-    def __init__(self, finished_at: str, cwd: str, *, is_accepted: bool) -> None:
+    def __init__(self, finished_at: str, record: str, cwd: str, *, is_accepted: bool) -> None:
         """@param is_accepted the user has asked to keep the answers, so such a file is only named"""
-        self._is_accepted = is_accepted
+        self._record, self._is_accepted = record, is_accepted
         # The time of the job is rounded down to milliseconds.
         self._ended = datetime.fromisoformat(finished_at.replace("Z", "+00:00")).timestamp() + 0.001
         self._began = time.time()
@@ -37,6 +40,8 @@ class AnswerFiles:
         self._answers_left = 0
         text = f"a replayed answer names {name!r}, which was overwritten since"
         if not self._is_accepted:
+            with open(self._record + OVERWRITTEN_SUFFIX, "w") as file:
+                json.dump(name, file)
             raise PolarisError("WRONG_STATE", f"{text}. Pass amend=True to keep the answers, or again=True to run all rows")
         return text
 

@@ -26,7 +26,7 @@ from ..errors import PolarisError, _ignoring
 from ..transport import Nodes
 from ..types import Job
 from . import credential_files, row_files, same_code
-from .answer_files import AnswerFiles
+from .answer_files import OVERWRITTEN_SUFFIX, AnswerFiles
 from .child import Child
 from .cluster import LOST, Cluster, _has_answers, _listed, _made
 from .script_call import OBJECTS_LABEL, ScriptCall
@@ -45,6 +45,7 @@ class Folder(Cluster):
         self._child, self._opened = child, _open(call, child)
         child.is_reusable = self._opened["isReusable"]
         self._is_closed = False
+        self.has_forgotten_ids = self._opened["wasRemoved"]
         if self._opened["isNew"] and (call.has_binary_keys or not call.has_long_rows or call.run_name is not None):
             text_keys.mark(os.path.join(self._opened["runsDir"], self._opened["runId"]))
         super().__init__(call, self._connect(self._opened))
@@ -140,6 +141,7 @@ class Folder(Cluster):
             return []
         lost = [path for path, is_emptied in outputs.items() if is_emptied or not is_kept]
         lost += (f"${one['variable']}" for one in scratch if one["isChange"])
+        lost += row_files._lines(self._record(id) + OVERWRITTEN_SUFFIX)
         return [Change("lost-files", f"what they wrote to {_listed(lost)} is gone")] if lost else []
 
     @cached_property
@@ -202,7 +204,8 @@ class Folder(Cluster):
             self.say("it is sent by cloudpickle, so each call starts over unless it has a name= or run_name=")
         super().on_plan(action, job, notices)
         if self.found is not None and self.found["finishedAt"] is not None:
-            self.answer_files = AnswerFiles(self.found["finishedAt"], self._child.cwd, is_accepted=call.amend or call.reuse or call.run_name is not None)
+            is_accepted = call.amend or call.reuse or call.run_name is not None
+            self.answer_files = AnswerFiles(self.found["finishedAt"], self._record(self.found["id"]), self._child.cwd, is_accepted=is_accepted)
 
     def work(self, id: str) -> None:
         self._own.add(id)

@@ -31,6 +31,8 @@ class Backend:
     owns_jobs = False
     """Whether a call pauses its job when it stops. The next one then resumes or replaces that job."""
     is_local = False
+    has_forgotten_ids = False
+    """Whether the call has had jobs whose ids are free again."""
     packs_values = False
     """Whether a new job stores long values as raw bytes. Other programs may read the results of a cluster's jobs, and expect JSON."""
 

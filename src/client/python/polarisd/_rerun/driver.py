@@ -196,6 +196,9 @@ class Driver:
         fields = {**self._fields(binary), "labels": self._labels({ROWS_LABEL: call.rows_key, CALL_LABEL: call.key})}
         # The id follows from that of the previous job, so that concurrent calls submit one job.
         id = derived_id(f"{fields['input']} {same_rows[0]['id'] if same_rows else ''}")
+        if self._backend.has_forgotten_ids:
+            # The idempotency keys of the rows follow from the id, and must differ from those of the earlier runs.
+            id = str(uuid.uuid4())
         for _ in range(MAP_IDS_MAX):
             job = None
             with _ignoring("SPEC_CONFLICT"):
