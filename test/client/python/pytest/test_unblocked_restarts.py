@@ -94,13 +94,13 @@ def test_a_named_map_continues_after_its_files_were_collected(project):
 
 @pytest.mark.parametrize("call", [nightly(LOOP), MAP])
 def test_an_emptied_log_is_named_and_never_counts(project, call):
-    project.write(SCRIPT.format(call=f'open("log_returns.csv", "w") and {call}', top="", answer='open("log_returns.csv", "a").write("r")'))
+    project.write(SCRIPT.format(call=f'open("returns.log", "w") and {call}', top="", answer='open("returns.log", "a").write("r")'))
     project.run(FAILS="1")
     second = project.run()
-    assert second.calls == [] and "what earlier rows wrote to" in last_line(second) and "log_returns.csv" in last_line(second), second
+    assert second.calls == [] and "what earlier rows wrote to" in last_line(second) and "returns.log" in last_line(second), second
 
 
-@pytest.mark.parametrize(("call", "calls"), [nightly(LOOP, 0), nightly(MAP, 3), nightly(ONCE, 0)])
+@pytest.mark.parametrize(("call", "calls"), [nightly(LOOP, 0), nightly(MAP, 0), nightly(ONCE, 0)])
 def test_a_key_that_was_a_test_key_in_capitals_is_no_renewal(project, call, calls):
     project.write(SCRIPT.format(call=call, top='API_KEY = os.environ["PAY_API_KEY"]', answer="len(API_KEY)"))
     project.run(PAY_API_KEY="PAYSECK_TEST-" + "0a" * 16, BAD="2")

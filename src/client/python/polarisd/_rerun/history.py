@@ -23,7 +23,8 @@ class History:
         self._same_work: Sequence[Mapping[str, Any]] = ()
         self._is_removed = False
         if call.run_name is not None:
-            jobs = (job for job in backend.client.list(limit=NAMED_JOBS_SEEN, labels={NAME_LABEL: call.run_name}) if "named" in job)
+            listed: Sequence[Mapping[str, Any]] = backend.client.list(limit=NAMED_JOBS_SEEN, labels={NAME_LABEL: call.run_name})
+            jobs = (job for job in listed if "named" in job)
             self.newest = next((job for job in jobs if job["named"]["name"] == call.run_name and job["named"]["isNewest"]), None)
             self.same_rows = backend.unnamed_jobs() if self.newest is None and not call.again else ()
             return
