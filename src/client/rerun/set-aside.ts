@@ -1,8 +1,7 @@
 /**
  * Selects the jobs that a command may return to after it has had other rows, as in a spot check of a fix on one row.
  *
- * Each costs a comparison of two inputs, so they are selected by their counts first. polarisd/_rerun/set_aside.py is
- * the Python port.
+ * Each costs a comparison of two inputs, so they are selected by their counts first.
  */
 import { RUN_LABEL } from '../../protocol/api/deletion-marks.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';

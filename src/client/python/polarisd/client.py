@@ -22,7 +22,7 @@ from .code.archive import Archive, Path, Source, pack
 from .code.sending import with_code
 from .errors import PolarisError, _ignoring, error_in, range_text
 from .events import follow
-from .results import follow_result, whole_or_part
+from .results import follow_result, _whole_or_part
 from .tagged import pack_params
 from .transport import SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes
 from .types import Job
@@ -179,8 +179,8 @@ class PolarisClient:
         ...     for answer in polaris.map(score, rows):
         ...         print(answer)
 
-        Repeating the call continues its job: all answers are yielded, but only rows without an answer run. Changed code or
-        rows start a new job, and so does `again` once the job has run all its rows. A row that has failed raises `RowFailed` in its place.
+        Repeating an unfinished call continues its job: all answers are yielded, but only rows without an answer run. Once the answers
+        are delivered, the same call runs all rows, as with `again`. A row that has failed raises `RowFailed` in its place.
         If you have corrected only failed rows, only those run. `reuse` skips the rows that the previous call has done.
         `amend` keeps the answers of that call although the code has changed. With `chunk`, `match` names the key by which answers
         are matched to rows, such as "id". With `return_exceptions`, a `RowFailed` is yielded and the iteration goes on.
@@ -194,8 +194,7 @@ class PolarisClient:
             return iter(())
         metadata = {"chunk": chunk, "chunkAs": chunk_as, "match": match, "params": params, "python": python}
         fields = mapping._fields(items, metadata, options, title, labels, parallel=parallel, processes=processes, return_exceptions=return_exceptions)
-        id = mapping.start(self, self._nodes, archive, items, fields, again=again, reuse=reuse, amend=amend, run_name=run_name)
-        return mapping.answers(self._nodes, id, items, return_exceptions)
+        return mapping.start(self, archive, items, fields, again=again, reuse=reuse, amend=amend, run_name=run_name, return_exceptions=return_exceptions)
 
     def submit_batch(self, jobs: Sequence[Mapping[str, Any]]) -> List[dict[str, Any]]:
         """Submits many jobs with few requests. Each is a body of `POST /v1/jobs`, with a range, points or an input.
@@ -511,7 +510,7 @@ class PolarisClient:
         """
         read = functools.partial(self._table, f"{_job(id)}/result", None, form, numbered=numbered or None, input=with_input or None)
         if partial:
-            return whole_or_part(read)[1]
+            return _whole_or_part(read)[1]
         answer, table = read()
         _require_complete(answer, id)
         return table
@@ -534,7 +533,7 @@ class PolarisClient:
         fetcher = functools.partial(self._fetcher, f"{_job(id)}/result", numbered=numbered or None, input=with_input or None)
 
         def fetch(kind: str) -> Answer:
-            return whole_or_part(lambda **part: fetcher(**part)(kind)) if partial else _require_complete(fetcher()(kind), id)
+            return _whole_or_part(lambda **part: fetcher(**part)(kind)) if partial else _require_complete(fetcher()(kind), id)
 
         return _batches.read(fetch, form, rows)
 

@@ -15,10 +15,10 @@ RETRY_SECONDS = 0.25
 SKIPPED_BYTES_PER_SECOND = 1_000_000
 """Assumed speed of skipping known rows. The reader reconnects to a silent node, which may be frozen, but waits longer the more it must then skip."""
 
-T = TypeVar("T")
+_T = TypeVar("_T")
 
 
-def whole_or_part(read: Callable[..., T]) -> T:
+def _whole_or_part(read: Callable[..., _T]) -> _T:
     """Reads a result that may be incomplete. It asks for the whole first, since a node of protocol 13 refuses the parameter `partial`."""
     try:
         return read()
@@ -37,7 +37,7 @@ def follow_result(nodes: Nodes, path: str, numbered: bool, with_input: bool = Fa
     query = {"follow": True, "numbered": is_keyed or numbered or None, "input": with_input or None}
     starts: list[int] = []
     known = known_bytes = tries = 0
-    decoder = RowDecoder(lambda: whole_or_part(lambda **part: fetch_types(nodes, f"{path}/result", {**query, "follow": None, **part})))
+    decoder = RowDecoder(lambda: _whole_or_part(lambda **part: fetch_types(nodes, f"{path}/result", {**query, "follow": None, **part})))
     while True:
         headers = {"Accept": LINES, **({"polaris-start": ",".join(map(str, starts))} if starts else {})}
         silence = SILENCE_SECONDS + (0 if is_keyed else known_bytes / SKIPPED_BYTES_PER_SECOND)
