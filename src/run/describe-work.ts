@@ -29,7 +29,7 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
   const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
   const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
   if (isReuse) checkReusable('--reuse', request, name !== null);
-  const versions = await versionsOf(scope, { ...options, runName });
+  const versions = await versionsOf(scope, options);
   const files = await filesOf(options);
   const content = files?.content ?? input?.hash ?? stored;
   const key = runName === undefined ? keyOf(request, content, scope?.namespace) : runNameKey(runName, scope?.namespace);
@@ -42,16 +42,13 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
  */
 async function versionsOf(
   scope: Scope | null,
-  { request, codePaths, input, runName }: WorkOptions,
+  { request, codePaths }: WorkOptions,
 ): Promise<ProgramVersions> {
   if (request.name !== 'exec' || codePaths !== null) return { programVersion: null, functionsVersion: null };
   const { programVersion, functionsVersion } = await import('./versions/program-version.ts');
-  if (scope !== null)
-    return { programVersion: await programVersion(request.metadata).catch(() => null), functionsVersion: null };
-  const isCompared = input !== null || runName !== undefined;
   return {
-    programVersion: isCompared ? await programVersion(request.metadata) : null,
-    functionsVersion: functionsVersion(request.metadata),
+    programVersion: await programVersion(request.metadata).catch(() => null),
+    functionsVersion: scope === null ? functionsVersion(request.metadata) : null,
   };
 }
 

@@ -2,22 +2,18 @@
  * The steps of a run around `startJob`. A front end follows the job between `beginWork` and `finishWork`.
  */
 
-import { relative } from 'node:path';
-import type { JobJson, VerifyJson } from '../protocol/api/jobs.ts';
+import { keepsAnswers } from '../client/rerun/planner.ts';
+import { markDelivered } from '../client/rerun/unread-result.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
 import { plainText } from '../protocol/api/message-text.ts';
-import { isProven } from '../protocol/api/proven.ts';
-import { hasEffects } from '../protocol/api/reuse.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
-import { keptChanges } from './kept-changes.ts';
 import type { Backend, Invocation, Start } from './model/backend.ts';
+import { AMEND_OR_AGAIN, changedFilesText, sameCommand } from './model/change-text.ts';
 import type { RunHost } from './model/host.ts';
-import { PROGRAM_LABEL } from './model/previous.ts';
-import { isReusable } from './model/reusable.ts';
 import { runIdOf, type Work } from './model/work.ts';
-import { findPrevious } from './previous/find-previous.ts';
-import { checkProgram, renewProgramLabel } from './start/run-labels.ts';
+import { factsOf, findPrevious } from './previous/find-previous.ts';
+import { checkProgram } from './start/run-labels.ts';
 import { mixedFilesOf, warnOfOpenedFiles } from './versions/opened-files.ts';
-import { sourcesChangedText } from './versions/source-text.ts';
 
 /**
  * Calls `use` with the work as it continues previous jobs, and once more without them if they belong to another
@@ -50,44 +46,6 @@ export async function withEngine<T>(
   }
 }
 
-export interface ReviewedRows {
-  /** These sources of done rows have changed, which voids the proof. */
-  readonly staleFiles: readonly string[];
-  /** The done rows are kept although these have changed. */
-  readonly keptChanges: readonly string[];
-}
-
-/** Reports what has changed since the rows were done. Call it before `beginWork`. */
-export async function reviewDoneRows(invocation: Invocation, start: Start): Promise<ReviewedRows> {
-  const { host, engine, work } = invocation;
-  const changes = await engine.checkSources?.(start);
-  // The planner compares this label, and must not ask again about a script that was accepted.
-  if (start.how === 'stored' && work.isAmend) await renewProgramLabel(invocation, start.job);
-  if (changes !== undefined && changes.stale.length + changes.touched.length + changes.repaired.length > 0) {
-    const canReuse = isReusable(work.request, work.input !== null);
-    host.warn(sourcesChangedText(changes, hasEffects(start.job), canReuse));
-  }
-  const reviewed = changes === undefined ? await withEditedScript(invocation, start) : start;
-  return { staleFiles: changes?.stale ?? [], keptChanges: await keptChanges(invocation, reviewed, changes) };
-}
-
-/**
- * Adds an edit of the script to the changes of a cluster's job. The workers may have their own copy of the script, so
- * an edit on this machine does not void the proof.
- */
-async function withEditedScript({ host, work }: Invocation, start: Start): Promise<Start> {
-  const { programVersion, request, isAmend } = work;
-  const { job, kept } = start;
-  if (kept === undefined || programVersion === null || job.progress.done === 0) return start;
-  if ((kept.json.labels[PROGRAM_LABEL] ?? programVersion) === programVersion) return start;
-  const { programFiles } = await import('./versions/program-version.ts');
-  const repaired = programFiles(request.metadata);
-  const changes = { stale: [], touched: [], repaired, accepted: [], templates: [] };
-  if (!isAmend) host.warn(sourcesChangedText(changes, hasEffects(job), false));
-  const edit = { kind: 'script', names: repaired.map((file) => relative('.', file)) } as const;
-  return { ...start, kept: { ...kept, changes: [...kept.changes, edit] } };
-}
-
 /** Lets the tasks of the job run, unless its result is stored. */
 export async function beginWork(
   { host, backend, engine, work }: Invocation,
@@ -109,22 +67,34 @@ export async function beginWork(
 }
 
 /**
- * Checks the files of a job that has ended, and closes the engine. Returns the opened files whose change between two
- * rows voids the proof, or else those that have changed since the function read them.
+ * Returns what keeps a command from succeeding although the rows of its job are done: files that have changed between
+ * two rows, and an undelivered notice.
  */
-export async function finishWork(
-  invocation: Invocation,
-  job: JobJson,
-  how: Start['how'],
-  verified: VerifyJson,
-): Promise<{ readonly mixedFiles: readonly string[]; readonly changedFiles: readonly string[] }> {
+export async function checkEnd(invocation: Invocation, job: JobJson, how: Start['how']): Promise<readonly string[]> {
   const { host, backend, engine, work, signal } = invocation;
-  const mixedFiles = isProven(verified) ? mixedFilesOf(invocation, job) : [];
-  const isCompared = mixedFiles.length === 0 && backend.scope === null;
-  const moment = how === 'stored' ? 'stored' : 'ended';
-  const changedFiles = isCompared ? await warnOfOpenedFiles(host, runIdOf(work), job, moment) : [];
-  if (how !== 'stored') await checkProgram(invocation, job);
+  const problems: string[] = [];
+  const mixedFiles = mixedFilesOf(invocation, job);
+  if (mixedFiles.length > 0) problems.push(`${changedFilesText(mixedFiles)} between two rows. ${AMEND_OR_AGAIN}`);
+  else if (backend.scope === null) await warnOfOpenedFiles(host, runIdOf(work), job, how === 'stored' ? 'stored' : 'ended');
+  if (how !== 'stored' && (await checkProgram(invocation, job)))
+    problems.push(`the program was edited while the job ran. ${AMEND_OR_AGAIN}`);
+  // A closed stdout is no reason to give a notice up.
+  const stopped = signal.aborted && signal.reason === 'SIGPIPE' ? new AbortController().signal : signal;
+  const notice = (await engine.awaitNotices?.(job.id, stopped)) ?? null;
+  if (notice !== null) problems.push(`${notice}, and ${sameCommand(invocation)} repeats it`);
+  return problems;
+}
+
+/**
+ * Closes the engine after the end of the job.
+ * @param isDelivered the command has written the whole result and will exit with 0, so its run is over
+ */
+export async function finishWork(invocation: Invocation, job: JobJson, how: Start['how'], isDelivered: boolean): Promise<void> {
+  const { host, backend, engine, work } = invocation;
+  const mayBeKept = !isDelivered || work.runName !== undefined || keepsAnswers(factsOf(work, null));
+  if (backend.scope === null && mayBeKept && (how !== 'stored' || work.isAmend))
+    await (await import('./versions/answer-files.ts')).recordAnswerFiles(invocation, job);
   await work.files?.settle(host);
-  await engine.finish(signal);
-  return { mixedFiles, changedFiles };
+  if (isDelivered) await markDelivered(engine.client, job);
+  await engine.finish();
 }

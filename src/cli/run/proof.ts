@@ -19,9 +19,7 @@ import {
   DONE_BEFORE_LABEL,
   doneBefore,
   OTHER_FIELDS_LABEL,
-  PROGRAM_LABEL,
   REPEATED_BEFORE_LABEL,
-  SEVERAL_PROGRAMS,
 } from '../../run/model/previous.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
 import { hasRefusedRows, isPausedFor } from '../../state/model/reasons.ts';
@@ -48,7 +46,6 @@ export function proofLine(
     ...doneBeforeNote(job, canReuse),
     ...differingFileNote(job),
     ...otherFieldsNote(job),
-    ...(job.labels[PROGRAM_LABEL] === SEVERAL_PROGRAMS ? ['; the program was edited on the way'] : []),
     ...fieldChangeNote(verified).map((note) => `; ${plainText(note)}`),
     ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
     ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),

@@ -3,7 +3,7 @@
  * proof.
  *
  * Invariants: stdout gets the result from its first row in every invocation, and nothing else · exit code 0 means that
- * the job is verified and that stdout has all of it.
+ * the job is verified and that stdout has all of it · only such an exit makes the run over.
  */
 
 import { ERRORS, PolarisError } from '../../base/errors.ts';
@@ -16,8 +16,7 @@ import type { Backend, CutOff, Interruption, StopCause } from '../../run/model/b
 import { sameCommand } from '../../run/model/change-text.ts';
 import type { TableForm } from '../../run/model/input.ts';
 import type { Work } from '../../run/model/work.ts';
-import { replayNotes } from '../../run/replay-notes.ts';
-import { beginWork, reviewDoneRows, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
+import { beginWork, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
 import { startJob, withRequest } from '../../run/start/job-start.ts';
 import { dryRun } from '../job/job-dry-run.ts';
 import { resultOptionsOf } from '../job/result-output.ts';
@@ -163,8 +162,7 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, asked: WorkO
   const beganAt = io.now();
   const start = await startJob(invocation);
   const options = await withOptionalKeys(asked, invocation.work, signal);
-  const reviewed = await reviewDoneRows(invocation, start);
-  const notes = await replayNotes(invocation, start);
+  await engine.acceptChanges?.(start);
   if (signal.aborted)
     return { exit: await stop(invocation, start, causeOf(signal), (await engine.drain?.(start.job.id)) ?? null) };
   await beginWork(invocation, start, startLine(invocation, start));
@@ -191,6 +189,6 @@ async function runJob(invocation: CliInvocation, screen: RunScreen, asked: WorkO
   }
   if (typeof followed === 'string') return { exit: await stop(invocation, start, followed, cutOff) };
   const earlier = options.earlierNotes ?? [];
-  const { exit, lasting } = await conclude(invocation, followed, start, filter, { ...reviewed, notes, earlier });
+  const { exit, lasting } = await conclude(invocation, followed, start, filter, earlier);
   return { exit, ended: { job: followed.job, isStored: start.how === 'stored', lasting } };
 }

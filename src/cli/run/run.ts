@@ -74,8 +74,8 @@ export const run: CliCommand = {
   ],
   epilogue: [
     'In a program: {} is the line, {.} without its extension, {/} without its folder, {/.} without both; {row.COLUMN}, {#}, {point}, {slot}; {1} and {2} beside :::.',
-    'After Ctrl-C, a crash or failed points, the same command continues. It runs here and keeps its state in .polaris/, or on the cluster of --url.',
-    'Exit codes: 0 verified, 3 failed, uncertain or stale points, 1 cancelled, 7 paused itself, 6 timed out, 130 Ctrl-C.',
+    'After Ctrl-C, a crash or failed points, the same command continues. After exit code 0 it runs anew. It runs here and keeps its state in .polaris/, or on the cluster of --url.',
+    'Exit codes: 0 verified, 3 failed or uncertain points, 1 cancelled, 7 paused itself, 6 timed out, 130 Ctrl-C.',
   ].join('\n'),
   run: async (io, args) => (await import('./run-work.ts')).runWork(io, args),
 };

@@ -20,6 +20,7 @@ const FINISHED: readonly RunState[] = ['done', 'cancelled', 'replaced'];
 
 const NEXT_TEXTS: { readonly [next in NextCommand]: string } = {
   'starts-fresh': 'The next command with this name runs all rows.',
+  'runs-anew': 'The same command runs all rows; with --reuse or --id it is refused.',
   'needs-again': 'The same command is refused until you add --again, which runs all rows.',
   'asks-database': 'The same command asks the database which rows are done.',
   'map-starts-over': 'The same map runs all items; with reuse or at-most-once it needs again=True.',

@@ -7,10 +7,19 @@ import { markOfCommand, markOfJob, markOfSeries } from '../../protocol/api/delet
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobReader } from './previous-job.ts';
 
-/** @param found the newest job that the command still finds */
+/**
+ * Returns the marks that tell of a deleted job. Each looks like an evicted job, and has the end state of that job.
+ * @param found the newest job that the command still finds
+ */
+export async function deletionMarks(client: JobReader, keys: readonly string[], found?: JobJson): Promise<JobJson[]> {
+  const ids = found === undefined || found.deleted === true ? keys.map(markOfCommand) : [markOfJob(found.id)];
+  const marks = await Promise.all(ids.map((id) => client.show(id).catch(unless('JOB_NOT_FOUND'))));
+  return marks.flatMap((mark) => (mark?.deleted === true ? mark : []));
+}
+
+/** @param found as in `deletionMarks` */
 export async function wasDeleted(client: JobReader, keys: readonly string[], found?: JobJson): Promise<boolean> {
-  const marks = found === undefined || found.deleted === true ? keys.map(markOfCommand) : [markOfJob(found.id)];
-  return (await Promise.all(marks.map((mark) => isSet(client, mark)))).includes(true);
+  return (await deletionMarks(client, keys, found)).length > 0;
 }
 
 /**

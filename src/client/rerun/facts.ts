@@ -101,7 +101,7 @@ export type ChangeKind =
   | 'opened-files'
   /** The script of a local program. */
   | 'script'
-  /** Other files that the command line of a local program names. */
+  /** Other files that all rows share: those that a command line names, and the input in a scratch folder. */
   | 'argument-files'
   /** Files that done rows name. */
   | 'row-files'

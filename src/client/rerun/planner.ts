@@ -256,7 +256,7 @@ export function changesCodeAndTables({ changes }: PreviousJob): boolean {
 }
 
 function effectUnderName(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
-  if (kind === 'refused-token' || kind === 'planned-input') return 'keep';
+  if (kind === 'refused-token' || (kind === 'planned-input' && !isUnfinished(job))) return 'keep';
   if (facts.amend && changesCodeAndTables(job)) return 'refuse';
   if (facts.amend && kind !== 'delivery' && kind !== 'fixed-fields') return 'keep';
   return isUnbegun(job) ? 'start-over' : 'refuse';

@@ -2,11 +2,11 @@
  * Tells whether a run is over. A job gets a label at its submit, and the command or script removes it once it has
  * delivered the result. So a crash in between keeps the answers, and a job without the label is over when it succeeds.
  */
+import { UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasSucceeded } from '../../state/model/success.ts';
 
-const UNREAD_LABEL = 'polaris-unread';
 export const UNREAD = { [UNREAD_LABEL]: 'true' } as const;
 
 interface Labeller {

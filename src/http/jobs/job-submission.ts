@@ -9,6 +9,8 @@
  * the id of its job.
  */
 
+import { UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
+import { mayUse } from '../access/access-guard.ts';
 import type { FastifyRequest } from 'fastify';
 import { v4 } from 'uuid';
 import { withoutNulls } from '../../base/collections/without-nulls.ts';
@@ -38,9 +40,10 @@ import {
   type CheckedSubmission,
   type ParsedJob,
   parseSubmission,
+  type Submission,
   type ReuseFields,
 } from '../request/request-schema.ts';
-import { requesterOf } from '../request/requester.ts';
+import { requesterOf, tokenOf } from '../request/requester.ts';
 import { checkUnderstood, rulesOf, workerProtocolOf } from './bundled/bundled-rules.ts';
 import { hasDefaults, newEdition, workerProtocolOfEdition } from './job-edition.ts';
 import { resolvePoints, startsLater } from './job-plan.ts';
@@ -55,8 +58,12 @@ import { checkValuesKnown, withValuesOf } from './upgrade/former-values.ts';
 const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 
 /** @throws PolarisError for everything that is wrong regardless of the cluster's state; NOT_UNDERSTOOD */
-export function readSubmission(context: HttpContext, body: unknown, idempotencyKey: unknown): CheckedSubmission {
-  const submission = parseSubmission(body);
+export function readSubmission(
+  { context, request }: { readonly context: HttpContext; readonly request: FastifyRequest },
+  body: unknown,
+  idempotencyKey: unknown,
+): CheckedSubmission {
+  const submission = withRemovableLabels(request, parseSubmission(body));
   const id = chooseId(context, submission.id, idempotencyKey);
   const { points, reuse, files, loose, rerunAt, named } = submission;
   const reusing = withoutNulls({ reuse, files, loose, rerunAt, named });
@@ -66,6 +73,14 @@ export function readSubmission(context: HttpContext, body: unknown, idempotencyK
     throw new PolarisError('BAD_REQUEST', 'a dry run cannot be named');
   checkSupported(context.api, job);
   return { id, job, body: sent, ...reusing, ...(points && { points: points.encoded }) };
+}
+
+/** Drops the label of an unread result if the token could not remove it, since the run would then never be over. */
+function withRemovableLabels(request: FastifyRequest, submission: Submission): Submission {
+  const role = tokenOf(request)?.role;
+  if (role === undefined || mayUse(role, 'operate')) return submission;
+  const { [UNREAD_LABEL]: _, ...labels } = submission.annotations.labels;
+  return { ...submission, annotations: { ...submission.annotations, labels } };
 }
 
 function namesReuse({ reuse, files }: ReuseFields): boolean {

@@ -68,7 +68,7 @@ export function describeSubmission(): Schema {
 async function handle(submit: Submit): Promise<FastifyReply> {
   const { context, request, reply } = submit;
   const { waitMs } = submit.query;
-  const read = readSubmission(context, request.body, request.headers['idempotency-key']);
+  const read = readSubmission(submit, request.body, request.headers['idempotency-key']);
   if (waitMs !== undefined) return submitAndWait(submit, read, waitMs);
   const send = ({ status, body }: JsonAnswer<JobJson>): FastifyReply => {
     if (status === 201) reply.code(201).header('location', `/v1/jobs/${read.id}`);

@@ -236,8 +236,8 @@ export function parseSubmission(body: unknown): Submission {
   if (loose === true && reuse === undefined) throw new PolarisError('BAD_REQUEST', 'loose needs reuse');
   if (rerunAt !== undefined && (reuse === undefined || named !== undefined))
     throw new PolarisError('BAD_REQUEST', 'rerunAt needs reuse, and a job without a run name');
-  if (named !== undefined && reuse !== undefined && (reuse !== named.previous || loose === true)) {
-    throw new PolarisError('BAD_REQUEST', 'a job of a named run can only reuse named.previous, and without loose');
+  if (named !== undefined && reuse !== undefined && (reuse !== (named.previous ?? reuse) || loose === true)) {
+    throw new PolarisError('BAD_REQUEST', 'a job of a named run can only reuse named.previous if it has one, and without loose');
   }
   return {
     ...describedIn(fields),

@@ -80,6 +80,8 @@ function runsOfCluster(client: RunClient): KnownRuns {
       return later.length > 0 || (first !== null && id === undefined) || wasDeleted(client, [key]);
     },
     isRemoved: () => false,
+    mayRunAnew: () => false,
+    name: async () => {},
     lastJob: () => null,
     async candidates({ request: { name }, key }) {
       const lists = await Promise.all([

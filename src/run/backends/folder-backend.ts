@@ -2,6 +2,8 @@
  * A run in the current folder: each command has a node of its own there, which lives in this process and stops with it.
  */
 
+import { nameRun } from '../folder/name-run.ts';
+import { mayBeAdopted } from '../model/previous.ts';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../base/assert.ts';
@@ -15,7 +17,7 @@ import { ANY_FUNCTION } from '../../worker/jobhost/protocol/code-entries.ts';
 import { tableOf } from '../backfill/backfills.ts';
 import { atMostOnceKey } from '../folder/clean-up.ts';
 import { previousRuns } from '../folder/previous-runs.ts';
-import { RunFolder } from '../folder/run-folder.ts';
+import { RunFolder, runsAnew, tombstoneFor } from '../folder/run-folder.ts';
 import { jobsOfRun, Visit } from '../folder/visit-run.ts';
 import type { Backend, Engine, KnownRuns } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
@@ -128,26 +130,34 @@ async function openEngine(
       : await (await import('../machines/run-machines.ts')).openRunOn(host, options, remote);
   watchOpenedFiles(id, work.codePaths, work.input?.label);
   if (work.adopted !== undefined) folder.write(id, 'amended.json', { key: work.adopted.ownKey });
+  const local = { folder, id, started: run.started, work, environment: host.environment, now: () => host.now() };
   let recordImports = (): void => {};
   return {
     ...run,
     cores: remote === undefined ? cores : null,
     threads: remote === undefined ? threads : undefined,
-    async checkSources(start) {
-      const { checkSources, recordLateImports } = await import('../versions/check-sources.ts');
-      const local = { folder, id, started: run.started, work, now: () => host.now() };
+    async changesOf(previous, isOwn) {
+      const { localChanges } = await import('../versions/local-changes.ts');
+      const other = previous.run ?? id;
+      return localChanges(local, { ...previous, isOwn }, (use) =>
+        other === id ? use(run.started) : run.withOther(other, (_, started) => use(started)),
+      );
+    },
+    async acceptChanges(start) {
+      const { acceptLocalChanges } = await import('../versions/local-changes.ts');
+      const { recordLateImports } = await import('../versions/check-sources.ts');
       if (run.started.importsOf(start.job.name).length > 0) recordImports = () => recordLateImports(local, start.job);
-      return checkSources(local, start);
+      await acceptLocalChanges(local, start);
     },
     withPrevious: (previous, use) => (previous.run === id ? use(run.client) : run.withOther(previous.run!, use)),
-    async finish(stopped) {
-      await awaitNotices(host, run.client, stopped);
+    awaitNotices: (job, stopped) => awaitNotices(run.client, job, stopped),
+    async finish() {
       recordImports();
       const [job] = work.adopted === undefined ? [] : await run.client.list({ limit: 1 });
       // The clean-up leaves a tombstone only for the command that began the run. A backfill may yet run in another
       // database.
       if (work.adopted !== undefined && job?.state === 'done' && job.name !== 'sql')
-        folder.writeTombstone(work.adopted.ownKey, job);
+        folder.writeTombstone(work.adopted.ownKey, tombstoneFor(job));
       await run.close();
     },
     async stop(job) {
@@ -158,20 +168,19 @@ async function openEngine(
   };
 }
 
-/** Waits for undelivered completion notices, since no node is left to deliver them after this one. */
-async function awaitNotices(host: RunHost, client: RunClient, stopped: AbortSignal): Promise<void> {
+async function awaitNotices(client: RunClient, id: string, stopped: AbortSignal): Promise<string | null> {
   const late = AbortSignal.timeout(NOTICE_WAIT_MS);
   const veryLate = AbortSignal.timeout(MASTER_CALL_MS_MAX + NOTICE_WAIT_MS);
   for (;;) {
-    const [job] = await client.list({ notices: 'undelivered', limit: 1 });
-    if (job === undefined) return;
+    const jobs = await client.list({ notices: 'undelivered' });
+    const own = jobs.find((one) => one.id === id);
+    const job = own ?? jobs[0];
+    if (job === undefined) return null;
     // The first call of `onComplete` may take as long as its Master declares. Its time limit ends this wait too.
     const isInFirstCall = job.undelivered === undefined && !veryLate.aborted;
     if ((late.aborted && !isInFirstCall) || stopped.aborted) {
       const error = job.undelivered?.error ?? null;
-      return host.warn(
-        `the same command repeats the notice of the end, which is undelivered${error === null ? '' : `: ${error}`}`,
-      );
+      return own === undefined ? null : `the notice of the end is undelivered${error === null ? '' : ` (${error})`}`;
     }
     await sleep(late.aborted ? 10 * NOTICE_POLL_MS : NOTICE_POLL_MS);
   }
@@ -191,6 +200,16 @@ function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
       return folder.ids().includes(id) && (await jobsOf(id)).some((job) => keyOfJob(job) === key);
     },
     isRemoved: (key) => folder.tombstoneOf(key) !== null,
+    mayRunAnew(key) {
+      const tombstone = folder.tombstoneOf(key);
+      return tombstone !== null && runsAnew(tombstone);
+    },
+    async name(key, nameKey) {
+      if (folder.isLive(key))
+        throw new PolarisError('ALREADY_RUNNING', 'the same command is running in this folder, without the name');
+      const [job] = await jobsOfRun(host, folder, key);
+      if (job !== undefined && mayBeAdopted(job)) await nameRun(folder, key, nameKey, host.now());
+    },
     lastJob: (key) => folder.storedJobs(key)[0] ?? null,
     async candidates(work) {
       const note = noteOf(work);

@@ -20,7 +20,7 @@ import { syncDirectory } from '../../raft/store/sync-mark.ts';
 import type { RunHost } from '../model/host.ts';
 import { asideRuns } from './aside-runs.ts';
 import { claimRun, isRunLocked } from './claim-run.ts';
-import { type RunFolder, type Tombstone, usable } from './run-folder.ts';
+import { type RunFolder, type Tombstone, tombstoneFor, usable } from './run-folder.ts';
 
 /** Finished runs that keep their data, and for how long after their last use. `job list` reads a file for each. */
 export const FINISHED_RUNS_MAX = 100;
@@ -124,7 +124,7 @@ export async function removeFinished(folder: RunFolder, id: string): Promise<voi
   await whileOwned(folder, id, () => {
     const jobs = folder.read(id, 'jobs.json')?.jobs;
     if (jobs === undefined || !isFinished(jobs)) return;
-    if (jobs[0] !== undefined) writeTombstones(folder, id, jobs[0]);
+    if (jobs[0] !== undefined) writeTombstones(folder, id, tombstoneFor(jobs[0]));
     discard(folder, id);
   });
 }
@@ -135,7 +135,7 @@ export function leaveTombstones(folder: RunFolder, id: string, now: number): voi
   // The time orders the runs of a command, so an old run must not get the time of its removal.
   const createdAt = new Date(folder.read(id, 'run.json')?.createdAt ?? now).toISOString();
   const last: Tombstone = job?.finishedAt
-    ? job
+    ? tombstoneFor(job)
     : { id: job?.id ?? id, state: 'running', finishedAt: job?.createdAt ?? createdAt };
   const amended = folder.read(id, 'amended.json');
   if (amended !== null) folder.writeTombstone(amended.key, last);

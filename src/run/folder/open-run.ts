@@ -61,7 +61,7 @@ export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'star
   /** The address of the web page of a job. It has the secret of the node. */
   pageOf(job: string): string;
   /** Opens another run, whose jobs this node can compare and reuse while `use` runs. No task of that run is granted. */
-  withOther<T>(id: string, use: (client: RunClient) => Promise<T>): Promise<T>;
+  withOther<T>(id: string, use: (client: RunClient, started: PrivateNode['started']) => Promise<T>): Promise<T>;
   /** Names the rows of a job whose files may be lost. It can still be called after `close`. */
   lostFiles(job: string): Promise<LostFiles | null>;
   /** Drains the node and stops it, then cleans up old runs. */
@@ -114,7 +114,7 @@ export async function openRun(host: RunHost, options: RunOptions): Promise<OpenR
         const opened = await takeNode(host, { ...nodeOptions, id: otherId }, options.signal);
         other = opened;
         try {
-          return await use(await host.connect([opened.holder.url], { token: opened.holder.token }));
+          return await use(await host.connect([opened.holder.url], { token: opened.holder.token }), opened.started);
         } finally {
           other = null;
           // Stop the other node in the background, since the new job does not need it. After a failure its log still
@@ -161,7 +161,8 @@ function startOwnNode(
 /** Writes `run.json`, unless the stored description is still right. */
 function describeRun(host: RunHost, folder: RunFolder, options: RunOptions, stored: RunDescription | null): void {
   const { id, name, note = null, isTemporary = false, command, reuses = false } = options;
-  if (JSON.stringify(stored?.note) !== JSON.stringify(note) || (reuses && stored?.reuses !== true))
+  const isSame = JSON.stringify([stored?.note, stored?.name]) === JSON.stringify([note, name]);
+  if (!isSame || (reuses && stored?.reuses !== true))
     folder.write(id, 'run.json', {
       note,
       name,

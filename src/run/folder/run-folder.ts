@@ -11,6 +11,8 @@
  * that was written by a later version is not opened.
  */
 
+import { hasEffects } from '../../protocol/api/reuse.ts';
+import { isUnverified } from '../../state/model/success.ts';
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -35,7 +37,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
 import { startTimeOf } from '../../worker/jobhost/protocol/processes.ts';
 import type { JobScratch } from '../model/scratch.ts';
-import type { SourceRecord } from '../model/sources.ts';
+import type { Source, SourceRecord } from '../model/sources.ts';
 import { generationDir, newestGeneration } from './generations.ts';
 import { FOLDER, IS_MOVED, RUNS } from './local-runs.ts';
 
@@ -95,6 +97,8 @@ interface RunFiles {
   /** The jobs when the node last stopped, newest first. Absent while it runs, and after a crash. */
   'jobs.json': { readonly jobs: readonly JobJson[] };
   'sources.json': SourceRecord;
+  /** The files that the answers of a job named when it ended (answer-files.ts). */
+  'answer-files.json': { readonly jobId: string; readonly files: readonly Source[] };
   'scratch.json': { readonly jobs: Record<string, JobScratch> };
   /** The key of the last command that continued the run with other fields. */
   'amended.json': { readonly key: string };
@@ -148,7 +152,19 @@ interface StoredRun {
 }
 
 /** What remains of a run that was cleaned up: its last job. */
-export type Tombstone = Pick<JobJson, 'id' | 'state' | 'finishedAt'>;
+export interface Tombstone extends Pick<JobJson, 'id' | 'state' | 'finishedAt'> {
+  /** The job has effects, or is done without success. A stored tombstone may lack this field. */
+  readonly needsAgain?: boolean;
+}
+
+export function tombstoneFor(job: JobJson): Tombstone {
+  return { id: job.id, state: job.state, finishedAt: job.finishedAt, needsAgain: hasEffects(job) || isUnverified(job) };
+}
+
+/** Whether the run was over, and its job had no effects. */
+export function runsAnew({ state, needsAgain }: Tombstone): boolean {
+  return state === 'done' && needsAgain !== true;
+}
 
 export class RunFolder {
   readonly #top: string;
@@ -276,9 +292,9 @@ export class RunFolder {
   }
 
   /** @throws PolarisError FOLDER_UNUSABLE */
-  writeTombstone(id: string, { id: job, state, finishedAt }: Tombstone): void {
+  writeTombstone(id: string, { id: job, state, finishedAt, needsAgain }: Tombstone): void {
     createPrivate(this.tombstonesDir);
-    writeVersioned(join(this.tombstonesDir, id), { id: job, state, finishedAt }, { flush: true });
+    writeVersioned(join(this.tombstonesDir, id), { id: job, state, finishedAt, needsAgain }, { flush: true });
   }
 }
 

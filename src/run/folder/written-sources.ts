@@ -1,6 +1,6 @@
 /**
- * Removes the files that a job has written from the record of its sources, so that `sed -i {}` does not make its own
- * result stale.
+ * Removes the files that a job has written from the record of its sources, so that `sed -i {}` does not count as a change
+ * of its own input.
  *
  * The file system does not say which process wrote a file. So every change while the job ran counts as a write of the
  * job.
@@ -30,8 +30,6 @@ export function dropWrittenSources(folder: RunFolder, id: string, endedAtMs: num
   // A copy of the folder has new change times, so only its modification times tell when the job wrote a file.
   const isCopy = stored !== null && stored.mtimeMs <= untilMs && untilMs < stored.ctimeMs;
   const isWritten = (source: Source): boolean => {
-    // A file that was stale before the job went on stays stale.
-    if (source.state === 'changed') return false;
     const stats = fileStats(source.path);
     if (stats === null) return true;
     if (isCopy ? stats.mtimeMs === source.modifiedMs : stampOf(stats) === source.stamp) return false;

@@ -8,12 +8,12 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import { discard, leaveTombstones, whileOwned } from '../folder/clean-up.ts';
-import type { RunFolder } from '../folder/run-folder.ts';
+import { type RunFolder, runsAnew, tombstoneFor } from '../folder/run-folder.ts';
 import { jobsOfRun } from '../folder/visit-run.ts';
 import type { RunHost } from '../model/host.ts';
 
 /** What the command of a removed run does when it is repeated. */
-export type NextCommand = 'starts-fresh' | 'needs-again' | 'asks-database' | 'map-starts-over' | 'script-starts-over';
+export type NextCommand = 'starts-fresh' | 'runs-anew' | 'needs-again' | 'asks-database' | 'map-starts-over' | 'script-starts-over';
 
 /** Moves a run to the trash; `emptyTrash` frees the space. @throws PolarisError ALREADY_RUNNING, FOLDER_UNUSABLE */
 export async function removeRun(host: RunHost, folder: RunFolder, id: string): Promise<NextCommand> {
@@ -24,7 +24,7 @@ export async function removeRun(host: RunHost, folder: RunFolder, id: string): P
   let next: NextCommand | null = null;
   await whileOwned(folder, id, () => {
     next = nextCommandOf(folder, id);
-    if (next === 'needs-again' || next === 'map-starts-over') leaveTombstones(folder, id, host.now());
+    if (next === 'runs-anew' || next === 'needs-again' || next === 'map-starts-over') leaveTombstones(folder, id, host.now());
     discard(folder, id);
   });
   if (next === null) throw new PolarisError('ALREADY_RUNNING', 'another process is using it');
@@ -39,5 +39,6 @@ function nextCommandOf(folder: RunFolder, id: string): NextCommand {
   const stored = folder.read(id, 'run.json');
   if (stored?.name !== undefined) return 'starts-fresh';
   if (folder.read(id, 'script.json') !== null) return 'script-starts-over';
-  return stored?.note === 'map' ? 'map-starts-over' : 'needs-again';
+  if (stored?.note === 'map') return 'map-starts-over';
+  return job !== undefined && runsAnew(tombstoneFor(job)) ? 'runs-anew' : 'needs-again';
 }

@@ -8,7 +8,7 @@ import type { JobTraits } from '../../state/model/job-traits.ts';
 import type { LostFiles } from '../durability/lost-files.ts';
 import type { RunClient, RunHost } from './host.ts';
 import type { RunJob, StoredJobs } from './previous.ts';
-import type { SourceChanges } from './sources.ts';
+import type { Change } from '../../client/rerun/facts.ts';
 import type { Scope, Work } from './work.ts';
 
 export type Interruption = StopCause | 'timeout';
@@ -43,9 +43,12 @@ export interface Engine {
   readonly isNew?: boolean;
   pageOf(id: string): string;
   /**
-   * Compares and records the sources of the job, before `startWork`. The sources of a cluster's job are on its workers.
+   * Returns the changes of local files that concern the done rows of a job. The files of a cluster are on its workers.
+   * @param isOwn the job has the rows of the command
    */
-  checkSources?(start: Start): Promise<SourceChanges>;
+  changesOf?(previous: RunJob, isOwn: boolean): Promise<readonly Change[]>;
+  /** Records the files with which the job goes on. Call it before `startWork`. */
+  acceptChanges?(start: Start): Promise<void>;
   /**
    * Lets a local node grant tasks. It waits for this call, so that an interrupted job can first be changed or
    * cancelled.
@@ -69,8 +72,13 @@ export interface Engine {
    * command.
    */
   stop(job: JobJson, cause: Interruption): Promise<JobJson | null>;
-  /** Closes the engine after the end of the job, once its Master and its webhook have been notified. */
-  finish(signal: AbortSignal): Promise<void>;
+  /**
+   * Waits for the completion notices of a local job, since no node is left to deliver them later. Says what is
+   * undelivered, or returns null.
+   */
+  awaitNotices?(id: string, signal: AbortSignal): Promise<string | null>;
+  /** Closes the engine after the end of the job. */
+  finish(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -102,6 +110,10 @@ export interface KnownRuns {
    * Returns true if only the run's tombstone is left. A cluster keeps the id of a removed job, so it still has the run.
    */
   isRemoved(key: string): boolean;
+  /** Whether the tombstone says that the run was over, and had no effects. */
+  mayRunAnew(key: string): boolean;
+  /** Moves a local run without a name to the key of a new name. A cluster needs only the labels of its job. */
+  name(key: string, nameKey: string): Promise<void>;
   /** The newest job of a local run, if that is known without its node. */
   lastJob(key: string): JobJson | null;
   /** Returns the jobs that may be over the same rows with other fields. */

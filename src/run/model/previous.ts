@@ -13,13 +13,15 @@ import { LABEL_VALUE_LENGTH_MAX, type Labels } from '../../state/model/annotatio
 
 export { INPUT_LABEL } from '../../protocol/api/point-names.ts';
 
-/** Label with the version of the script that a local program has run, or SEVERAL_PROGRAMS. */
+/** Label with the version of the script that a program has run, or SEVERAL_PROGRAMS if it was edited while it ran. */
 export const PROGRAM_LABEL = 'polaris-program';
 export const SEVERAL_PROGRAMS = 'several';
 /** Label with the version of the exported bash functions with which a local job last ran. */
 export const FUNCTIONS_LABEL = 'polaris-functions';
 /** Label with a digest of the fields and the code that the user of a named run last accepted. */
 export const COMMAND_LABEL = 'polaris-command';
+/** Label of a job without a name that a name has adopted. It holds the digest of its rows, like `named.rows`. */
+export const ADOPTED_ROWS_LABEL = 'polaris-adopted-rows';
 /**
  * Label such as `19 by ID`: job ID had already done 19 of the rows that this job has run. It ends with ` aside` if
  * `--reuse` would not have left them out.
@@ -34,8 +36,6 @@ export const REPEATED_BEFORE_LABEL = 'polaris-repeated-before';
 export const DIFFERING_FILE_LABEL = 'polaris-differing-file';
 /** Names the fields, such as `command`, that had other values when an earlier job did rows that this one has kept. */
 export const OTHER_FIELDS_LABEL = 'polaris-other-fields';
-/** Names the code, files and fields whose change was accepted for the done rows (kept-changes.ts). */
-export const KEPT_CHANGES_LABEL = 'polaris-kept-changes';
 /** Names the columns that a repair has kept as text, although they no longer look like text. */
 export const TEXT_COLUMNS_LABEL = 'polaris-text-columns';
 /** Label that repeats the fingerprint label if the code versions of the inherited rows differ only in comments. */
@@ -62,6 +62,11 @@ export interface StoredJobs {
 export interface RunJob extends KnownJob, Omit<StoredJob, 'job'> {
   /** The cluster has masked its fields for this access token, so that they cannot be amended. */
   readonly isMasked?: boolean;
+}
+
+/** Whether a new name may take the newest job of a run. The rows of a job that was handed over are in another run. */
+export function mayBeAdopted({ state, continuedBy, deleted }: JobJson): boolean {
+  return state !== 'cancelled' && continuedBy === undefined && deleted !== true;
 }
 
 /** The value of INPUT_LABEL, which is the same for each spelling of a path. */

@@ -26,6 +26,4 @@ export interface JobScratch {
   readonly folders: ScratchRecord;
   /** The variables whose folders had lost files when the job went on. */
   readonly lost: readonly string[];
-  /** The variables whose folders had other input files then. */
-  readonly restaged?: readonly string[];
 }

@@ -14,8 +14,6 @@ export interface Source {
   /** The state holds for as long as the file has this stamp. */
   readonly stamp: string;
   readonly state: FileChange;
-  /** The job had this many done rows when it went on with other content of the file. */
-  readonly doneRowsAtChange?: number;
 }
 
 export interface SourceRecord {
@@ -27,17 +25,4 @@ export interface SourceRecord {
   readonly inUseCount: number;
   /** When the job began to use them, by the clock of the file system. If absent, this is the time of the record's file. */
   readonly inUseSinceMs?: number;
-}
-
-/** The sources of done rows that differ from the record. */
-export interface SourceChanges {
-  /** These files are known to have other content, so the result is not verified. */
-  readonly stale: readonly string[];
-  readonly touched: readonly string[];
-  /** These scripts were edited while rows were left, which is how a program is repaired. */
-  readonly repaired: readonly string[];
-  /** `--amend` has kept the done rows of these files, which would be stale or touched. */
-  readonly accepted: readonly string[];
-  /** With these values, `--files` would cover the files among `stale` and `touched` that rows name. */
-  readonly templates: readonly string[];
 }

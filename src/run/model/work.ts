@@ -71,6 +71,11 @@ interface History {
    * know a job by one of them.
    */
   readonly formerKeys?: readonly string[];
+  /**
+   * Set for a name that has no job of its own: the key of the same command without the name, and whether the folder or
+   * the cluster has had that run.
+   */
+  readonly unnamed?: { readonly key: string; readonly isKnown: boolean };
   /** The facts about previous jobs that were gathered before the node was opened. */
   readonly previous?: Partial<Facts<RunJob>>;
   /** The command has run before, and gets a new job that needs nothing of its run. */

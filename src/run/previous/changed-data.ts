@@ -1,20 +1,37 @@
 /**
- * Finds the data that a job's Master has chosen and that has changed since: the dataset of its plan, and its broadcast
- * tables. The job records the name of the dataset. Only the Master knows the sources of the tables, so the leader calls
- * it again.
+ * Finds the changes of previous jobs that need an open node: those of local files and variables, of the dataset of a
+ * plan, and of broadcast tables. Only the Master knows the sources of the tables, so the leader calls it again.
  */
+import { changedVariables } from '../versions/variables.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import { nothingRan } from '../../client/rerun/driver.ts';
 import type { Change, Facts } from '../../client/rerun/facts.ts';
-import { plan } from '../../client/rerun/planner.ts';
+import { keepsAnswers, plan } from '../../client/rerun/planner.ts';
 import { plannedRowsName } from '../../protocol/api/input-files.ts';
 import type { Invocation } from '../model/backend.ts';
 import type { RunJob } from '../model/previous.ts';
 
-/** Adds the changed data to the command's own job. @throws PolarisError if the Master cannot make its tables */
-export async function withChangedData(invocation: Invocation, facts: Facts<RunJob>): Promise<Facts<RunJob>> {
+/** @throws PolarisError if the Master cannot make its tables */
+export async function withChangedData(invocation: Invocation, given: Facts<RunJob>): Promise<Facts<RunJob>> {
+  if (given.again) return given;
+  const own = given.own && (await withLocalChanges(invocation, given, given.own));
+  const otherRows: RunJob[] = [];
+  for (const job of given.otherRows) otherRows.push(await withLocalChanges(invocation, given, job));
+  const facts = { ...given, own, otherRows };
   return withChangedTables(invocation, await withChangedPlan(invocation, facts));
+}
+
+async function withLocalChanges(invocation: Invocation, facts: Facts<RunJob>, job: RunJob): Promise<RunJob> {
+  const isOwn = job === facts.own;
+  const mayBeKept = !job.isOver || keepsAnswers(facts) || (!isOwn && job.hasEffects && facts.amend);
+  if (!mayBeKept || job.isReadOnly || job.done + (job.absentRows ?? 0) === 0) return job;
+  const variables = changedVariables(invocation, job.json).map((name) => `$${name}`);
+  const found = [...((await invocation.engine.changesOf?.(job, isOwn)) ?? [])];
+  if (variables.length > 0) found.push({ kind: 'variables', names: variables });
+  // The record of sources tells which of several scripts was edited.
+  const others = job.changes.filter(({ kind }) => !found.some((change) => change.kind === kind));
+  return found.length === 0 ? job : { ...job, changes: [...others, ...found] };
 }
 
 /** Whether the change concerns data that a job got at its start, so that even its remaining rows use the old data. */
@@ -26,7 +43,7 @@ export function isOfFixedData({ kind }: Change): boolean {
 async function withChangedPlan({ engine, work }: Invocation, facts: Facts<RunJob>): Promise<Facts<RunJob>> {
   const { own } = facts;
   // An input that the command names is part of its key.
-  if (own === null || own.state === 'deleted' || work.content !== null || facts.again) return facts;
+  if (own === null || own.state === 'deleted' || work.content !== null) return facts;
   const { input } = own.json;
   if (input?.dataset == null || input.dataset === plannedRowsName(own.id)) return facts;
   const now = await engine.client.datasets.info(input.dataset).catch(unless('NOT_FOUND'));
@@ -40,6 +57,7 @@ async function withChangedTables(
 ): Promise<Facts<RunJob>> {
   const { own } = facts;
   if (own?.json.tables === undefined || own.state === 'deleted' || plan(facts).action === 'start-over') return facts;
+  if (own.isOver && !keepsAnswers(facts)) return facts;
   const { code } = work.request;
   const hasNewCode = own.changes.some(({ kind }) => kind === 'code');
   try {

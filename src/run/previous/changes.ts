@@ -16,7 +16,7 @@ import {
   resizesChunks,
 } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
+import { hasEffects, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import { quotesRefusedToken } from '../../state/model/reasons.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
@@ -27,7 +27,6 @@ import {
   PROGRAM_LABEL,
   type RunJob,
   SAME_SYNTAX_LABEL,
-  SEVERAL_PROGRAMS,
   type StoredJob,
 } from '../model/previous.ts';
 import { runIdOf, type Work } from '../model/work.ts';
@@ -86,15 +85,13 @@ export async function fieldChanges(
 }
 
 export async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
-  const { job, run } = stored;
-  // The workers of a cluster may have another script than this machine, so only a name asks the user about an edit.
-  const comparesProgram = run !== null || (work.runName !== undefined && PROGRAM_LABEL in job.labels);
+  const { job } = stored;
   return [
     ...flagged('code', hasOtherCode(job, work.request.code) && hasOtherCode(job, await work.otherArchive?.())),
     ...named('script', await filesOfAddedCode(work, job)),
     ...flagged('file-digests', work.files !== null && job.hasFiles !== true),
     ...named('opened-files', await openedFiles(work, stored)),
-    ...(comparesProgram && work.request.name === 'exec' ? await programChanges(work, stored) : []),
+    ...(work.request.name === 'exec' ? await programChanges(work, stored) : []),
   ];
 }
 
@@ -144,31 +141,36 @@ async function openedFiles({ isReuse }: Work, { job, run }: StoredJob): Promise<
   return changedOpenedFiles(run, job.id, isReuse ? 0 : finishedAtMs);
 }
 
-/** Compares the script of a local program, and the other files that its command line names. */
-async function programChanges({ request, input, programVersion }: Work, { job, run }: StoredJob): Promise<Change[]> {
-  const { argumentFiles, programFiles, programFunctions } = await import('../versions/program-version.ts');
-  const isEditedAfter = (time: string | null) => (file: string) =>
-    time !== null && Math.floor(statSync(file).ctimeMs) > Date.parse(time);
-  const shown = (files: readonly string[]): string[] => files.map((file) => relative('.', file));
-  // A file that has changed before the end of the job may be its output.
-  const others = argumentFiles(request.metadata).filter((file) => file !== resolve(input?.label ?? ''));
-  const { changeOf } = await import('../versions/compare-sources.ts');
-  const record =
-    run === null || job.finishedAt === null || others.length === 0 ? null : new RunFolder().read(run, 'sources.json');
-  const hasChanged = (file: string): boolean => {
-    const source = record?.jobId === job.id ? record.files.find(({ path }) => resolve(path) === file) : undefined;
-    return source === undefined ? isEditedAfter(job.finishedAt)(file) : changeOf(source, statSync(file)) !== 'same';
-  };
-  const changes = named('argument-files', shown(others.filter(hasChanged)));
-  if (programVersion === null) return changes;
+/** Compares the script of a program with the version that its job has recorded. */
+async function programChanges(work: Work, stored: StoredJob): Promise<Change[]> {
+  const { request, programVersion } = work;
+  const { programFiles, programFunctions } = await import('../versions/program-version.ts');
+  const former = stored.job.labels[PROGRAM_LABEL] ?? programVersion;
+  const isEdited = programVersion !== null && former !== programVersion;
+  const scripts = programFiles(request.metadata).map((file) => relative('.', file));
+  return [
+    ...named('argument-files', await laterArgumentFiles(work, stored)),
+    ...named('script', isEdited ? [...programFunctions(request.metadata), ...scripts] : []),
+  ];
+}
 
-  const scripts = programFiles(request.metadata);
-  const names = [...programFunctions(request.metadata), ...shown(scripts)];
-  const former = job.labels[PROGRAM_LABEL];
-  if (former === SEVERAL_PROGRAMS) return [...changes, ...named('mixed-versions', names)];
-  // A stored job may lack the label.
-  const isEdited = former === undefined ? scripts.some(isEditedAfter(job.createdAt)) : former !== programVersion;
-  return [...changes, ...named('script', isEdited ? names : [])];
+/**
+ * `--reuse` promises up-to-date answers, so it keeps none of a finished job if a file of the command line may have
+ * changed since. That is no proof, so it refuses nothing.
+ */
+async function laterArgumentFiles({ request, input, isReuse }: Work, { job, run }: StoredJob): Promise<string[]> {
+  if (!isReuse || run === null || isUnfinished(job) || hasEffects(job)) return [];
+  const { argumentFiles } = await import('../versions/program-version.ts');
+  const { changeOf } = await import('../versions/compare-sources.ts');
+  const files = argumentFiles(request.metadata).filter((file) => file !== resolve(input?.label ?? ''));
+  const record = files.length === 0 ? null : new RunFolder().read(run, 'sources.json');
+  const mayHaveChanged = (file: string): boolean => {
+    const source = record?.jobId === job.id ? record.files.find(({ path }) => resolve(path) === file) : undefined;
+    if (source !== undefined) return changeOf(source, statSync(file)) !== 'same';
+    // A file that has changed before the end of the job may be its output.
+    return Math.floor(statSync(file).ctimeMs) > Date.parse(job.finishedAt ?? '');
+  };
+  return files.filter(mayHaveChanged).map((file) => relative('.', file));
 }
 
 export function deliveryChange({ request }: Work, { options: { delivery } }: JobJson): Change[] {

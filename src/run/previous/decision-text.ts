@@ -29,10 +29,7 @@ export function refusalError(reason: Refusal<RunJob>, facts: Facts<RunJob>, requ
         ? nothingRan(similarText(reason.job, request), similarAdvice(reason, request))
         : nothingRan(conflictText(reason, request), conflictAdvice(reason));
     case 'over':
-      return nothingRan(
-        `job ${reason.job.id} has finished this work, and running it again would repeat its effects`,
-        'Add --again to repeat them, or --run-name NAME to skip the finished work from now on',
-      );
+      return reason.job.state === 'deleted' ? deletedError(reason.job.json) : overError(reason.job.id);
     case 'cancelled':
       return nothingRan(
         `${progressClause(reason.job.json)} was cancelled`,
@@ -53,10 +50,8 @@ export function refusalError(reason: Refusal<RunJob>, facts: Facts<RunJob>, requ
         'RUN_REMOVED',
         'the last job of this command was cleaned up, so no row can be reused; nothing ran',
       );
-    case 'deleted': {
-      const detail = `this command has run before: job ${reason.job.id} ended as ${reason.job.json.state}, and its result has been deleted since`;
-      return new PolarisError('JOB_NOT_FOUND', `${detail}. Add --again to start over`);
-    }
+    case 'deleted':
+      return deletedError(reason.job.json);
     case 'nothing-to-amend':
       return new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
     case 'not-reusable':
@@ -92,6 +87,18 @@ export function refusalError(reason: Refusal<RunJob>, facts: Facts<RunJob>, requ
     default:
       return unreachable(reason);
   }
+}
+
+export function overError(id: string): PolarisError {
+  return nothingRan(
+    `job ${id} has finished this work, and running it again would repeat its effects`,
+    'Add --again to repeat them, or --run-name NAME to skip the finished work from now on',
+  );
+}
+
+function deletedError({ id, state }: JobJson): PolarisError {
+  const detail = `this command has run before: job ${id} ended as ${state}, and its result has been deleted since`;
+  return new PolarisError('JOB_NOT_FOUND', `${detail}. Add --again to start over`);
 }
 
 /** Says why a new job runs rows that a previous one has done or left. Returns null if the user expects that. */
@@ -207,23 +214,20 @@ export function changeText({ kind, names = [] }: Change): string {
     case 'opened-files':
       return changedFilesText(names);
     case 'script':
-      return `${files} has changed`;
     case 'argument-files':
-      return `${files}, which the command names, has changed`;
+      return `${files} has changed`;
     case 'row-files':
       return `${files}, which a done row names, has changed`;
     case 'variables':
       return `done rows had another value of ${fields}`;
     case 'lost-files':
-      return `what done rows wrote to ${files} is gone`;
+      return `what done rows wrote to ${files} is gone or overwritten`;
     case 'shell-function':
       return 'an exported function has changed';
     case 'file-digests':
       return 'the earlier job has not read its files for --files';
     case 'mixed-versions':
-      return files === ''
-        ? 'the earlier job has rows of two versions of its code or its fields'
-        : `${files} has changed during the earlier job`;
+      return 'the earlier job has rows of two versions of its code or its fields';
     case 'newer-answers':
       return `job ${names[0]} has newer answers for some rows`;
     case 'shell':

@@ -3,16 +3,17 @@
  * belongs to.
  */
 
+import { isOver } from '../../client/rerun/unread-result.ts';
 import type { Facts } from '../../client/rerun/facts.ts';
-import { mayRestart, plan } from '../../client/rerun/planner.ts';
+import { keepsAnswers, mayRestart, plan } from '../../client/rerun/planner.ts';
 import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { isContinuable } from '../../protocol/api/reuse.ts';
+import { hasEffects, isContinuable } from '../../protocol/api/reuse.ts';
 import { mayBeUnchanged } from '../backfill/backfills.ts';
 import { isAmendable, namesOf } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
 import type { RunHost } from '../model/host.ts';
-import { keyOfJob } from '../model/identity.ts';
+import { keyOf, keyOfJob } from '../model/identity.ts';
 import type { RunJob } from '../model/previous.ts';
 import { isReusable } from '../model/reusable.ts';
 import type { Work } from '../model/work.ts';
@@ -25,7 +26,35 @@ import { historyOf, isSameJob, isSuperseded, type SimilarJob, similarJobs } from
 /** Returns the work with the key of its run, and with its previous jobs. @throws PolarisError if the planner refuses */
 export async function findPrevious(host: RunHost, backend: Backend, work: Work): Promise<Work> {
   // All jobs of a name are in one node, so the facts are gathered once that is open.
-  if (work.runName !== undefined) return work;
+  if (work.runName !== undefined) return withUnnamedRun(host, backend, work);
+  const found = await findRun(host, backend, work);
+  return runsAnew(backend, found) ? { ...found, isOutdated: true } : found;
+}
+
+/** Whether a local run is over, so that the command needs nothing of it. */
+function runsAnew({ runs }: Backend, work: Work): boolean {
+  const last = runs.lastJob(work.key);
+  if (keepsAnswers(factsOf(work, null))) return false;
+  return last === null ? runs.mayRunAnew(work.key) && !hasEffects(work.request) : isOver(last) && !hasEffects(last);
+}
+
+/** Lets a new name find the run that the same command has without it. */
+async function withUnnamedRun(host: RunHost, backend: Backend, work: Work): Promise<Work> {
+  const { runs, scope } = backend;
+  const { unnumbered: _, ...named } = work;
+  const unnamed = { ...named, runName: undefined, key: keyOf(work.request, work.content, scope?.namespace) };
+  if (await runs.has(work.key, undefined)) return work;
+  const keyOfSimilar = async (): Promise<string | undefined> => {
+    const same = similarJobs(unnamed, scope?.namespace, await runs.candidates(unnamed)).find(isSameJob);
+    return same && keyOfJob(same.job);
+  };
+  const key = (await withStoredKey(host, backend, unnamed))?.key ?? (await keyOfSimilar());
+  if (key === undefined) return { ...work, unnamed: { key: unnamed.key, isKnown: runs.isRemoved(unnamed.key) } };
+  await runs.name(key, work.key);
+  return { ...work, unnamed: { key, isKnown: true } };
+}
+
+async function findRun(host: RunHost, backend: Backend, work: Work): Promise<Work> {
   const { runs, scope } = backend;
   const stored = await withStoredKey(host, backend, work);
   if (work.isAgain) return stored ?? work;
@@ -59,7 +88,7 @@ export async function findPrevious(host: RunHost, backend: Backend, work: Work):
 }
 
 export function factsOf(
-  { request, source, previous, isAgain, isAmend, isReuse }: Work,
+  { request, source, previous, catchUp, isAgain, isAmend, isReuse }: Work,
   own: RunJob | null,
 ): Facts<RunJob> {
   return {
@@ -69,6 +98,7 @@ export function factsOf(
     isNamed: false,
     canReuse: isReusable(request, source !== null),
     hasFixedId: request.id !== undefined,
+    goesOn: catchUp !== undefined,
     hasDatabase: request.name === 'sql' && source === null,
     own,
     otherFields: [],

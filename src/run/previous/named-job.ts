@@ -2,6 +2,7 @@
  * Compares a command with the job of its named run, and makes the labels that the next comparison reads. The name has
  * found that job, so all that differs from it is a change.
  */
+import { needsWork } from '../../client/rerun/previous-job.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
 import type { Change, ChangeKind, Facts } from '../../client/rerun/facts.ts';
 import { namedFacts, underName } from '../../client/rerun/named-run.ts';
@@ -11,7 +12,7 @@ import { isFunction } from '../../state/model/job-code.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import { keyOf } from '../model/identity.ts';
-import { COMMAND_LABEL, PROGRAM_LABEL, type RunJob, type StoredJob } from '../model/previous.ts';
+import { ADOPTED_ROWS_LABEL, COMMAND_LABEL, PROGRAM_LABEL, type RunJob, type StoredJob } from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
 import { codeChanges, deliveryChange, fieldChanges, runJob, stoppedAtCredentials } from './changes.ts';
@@ -34,10 +35,14 @@ export async function factsUnderName(invocation: Invocation, job: JobJson | unde
   const changes = work.isAgain || job.deleted === true ? [] : await changesOf(invocation, stored, canReuse);
   const isComparable = hasRows && work.source !== null;
   const previous: RunJob = { ...runJob(stored, changes), ...(!isComparable && { comparison: null }) };
-  return { ...facts, canReuse, ...namedFacts(previous, rowsDigest(work)) };
+  if (job.named !== undefined) return { ...facts, canReuse, ...namedFacts(previous, rowsDigest(work)) };
+  // A cluster evicts an adopted job like any other, so a job of the name takes its rows if it can.
+  const isPassedOn = canReuse && backend.scope !== null && !needsWork(job);
+  const isOwn = job.deleted === true || (job.labels[ADOPTED_ROWS_LABEL] === rowsDigest(work) && !isPassedOn);
+  return { ...facts, canReuse, isNamed: true, own: isOwn ? previous : null, otherRows: isOwn ? [] : [previous] };
 }
 
-function rowsDigest({ content, request: { start, end, points, from } }: Work): string {
+export function rowsDigest({ content, request: { start, end, points, from } }: Work): string {
   return derivedId('rows of a run', JSON.stringify([content, start, end, points, from]));
 }
 

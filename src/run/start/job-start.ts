@@ -2,21 +2,20 @@
  * The actions of `polaris run` for the driver of the planner: it continues the job of a command, or submits a new one.
  *
  * The cluster is the only record. The first job of a command has its key as id, so a submit that is repeated after a
- * crash finds it. Those of `--again` and of changed code are found by a label. Each step may be the last one before a
+ * crash finds it. Later jobs are found by a label. Each step may be the last one before a
  * crash: the next command does the rest.
  *
  * Invariant: of the jobs of one command, only the newest is worked; for `sql`, the newest of the database that it
  * reaches.
  */
 
-import { randomUUID } from 'node:crypto';
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
 import { drive } from '../../client/rerun/driver.ts';
 import type { Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
 import { withNewestJob } from '../../client/rerun/named-run.ts';
-import { isWanted, plan } from '../../client/rerun/planner.ts';
+import { isWanted, keepsAnswers, plan } from '../../client/rerun/planner.ts';
 import { jobAfter, needsWork } from '../../client/rerun/previous-job.ts';
 import { plannedOf } from '../../protocol/api/backfill-run.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
@@ -39,31 +38,23 @@ import { tableOf } from '../backfill/backfills.ts';
 import { planlessError } from '../backfill/database-jobs.ts';
 import type { Engine, Invocation, Start } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
-import { RUN_LABEL } from '../model/identity.ts';
+import { keyOfJob, RUN_LABEL } from '../model/identity.ts';
 import { doneBeforeLabel, type RunJob } from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
 import { isOfFixedData, withChangedData } from '../previous/changed-data.ts';
 import { ownJob } from '../previous/changes.ts';
-import { changeText, newJobText, refusalError, repetitionText } from '../previous/decision-text.ts';
+import { changeText, newJobText, overError, refusalError, repetitionText } from '../previous/decision-text.ts';
 import { factsOf } from '../previous/find-previous.ts';
 import { acceptCommand, factsUnderName, namedRequest } from '../previous/named-job.ts';
 import { acceptOpenedFiles } from '../versions/opened-files.ts';
 import { changeFields } from './change-fields.ts';
 import { continueJob, takesCode, waitsForOthers } from './continue-job.ts';
-import { refuseDeleted } from './refuse-deleted.ts';
+import { withDeletedJob } from './deleted-job.ts';
+import { adoptedJob } from './adopt-job.ts';
+import { jobsOf, laterId } from './command-jobs.ts';
 import { compareRows, digestAnswers, submitReusing } from './reuse-rows.ts';
-import { renewLabels, repeatedBeforeLabel, withOwnLabels } from './run-labels.ts';
-
-/**
- * Maximum jobs listed per command. Older jobs are open only after a crash during `--again`, but a backfill has one for
- * each of its databases.
- */
-const JOBS_SEEN = 1_000;
-/**
- * The ids of the jobs of one command end alike, so a job to which the label was copied does not pass for one of them.
- */
-const SHARED_DIGITS = 12;
+import { markUnread, renewLabels, repeatedBeforeLabel, withOwnLabels } from './run-labels.ts';
 
 type NewJob = Reuse<RunJob> | StartOver<RunJob>;
 
@@ -86,8 +77,7 @@ export async function startJob(invocation: Invocation): Promise<Start> {
 
 async function startNamed(invocation: Invocation, name: string, newest: JobJson | null): Promise<Start> {
   const { work } = invocation;
-  const status = await statusUnderName(invocation, newest);
-  refuseChangedTakeover(status);
+  const status = await statusUnderName(invocation, name, newest);
   const facts = await factsUnderName(invocation, status.newest);
   // The planner keeps a job with changes only if they are accepted, and the job then takes them all.
   const hasChanges = facts.own !== null && facts.own.changes.length > 0;
@@ -98,17 +88,27 @@ async function startNamed(invocation: Invocation, name: string, newest: JobJson 
 }
 
 /** Like `statusOf`, for a named run. Only its newest job counts, except that a backfill has one for each database. */
-async function statusUnderName(invocation: Invocation, newest: JobJson | null): Promise<BackfillStatus> {
+async function statusUnderName(invocation: Invocation, name: string, own: JobJson | null): Promise<BackfillStatus> {
   const { engine, work } = invocation;
-  if (work.request.name === 'sql' && (newest === null || newest.name === 'sql')) {
-    const jobs = await jobsOf(engine.client, work);
-    return statusOf(
-      invocation,
-      jobs.filter(({ name, deleted }) => name === 'sql' || deleted),
-    );
+  const isBackfill = work.request.name === 'sql';
+  const adopted = engine.isNew !== true && (own === null || isBackfill) ? await adoptedJob(invocation, name) : undefined;
+  const newest = own ?? adopted;
+  if (!isBackfill || (newest !== undefined && newest.name !== 'sql')) {
+    const status = await statusOf(invocation, []);
+    return newest === undefined ? status : { ...status, newest, known: [newest], lost: null };
   }
-  const status = await statusOf(invocation, []);
-  return newest === null ? status : { ...status, newest, known: [newest], lost: null };
+  const keys = adopted === undefined ? [work.key] : [work.key, keyOfJob(adopted)];
+  const jobs = (await Promise.all(keys.map((key) => jobsOf(engine.client, { ...work, key })))).flat();
+  const status = await statusOf(
+    invocation,
+    jobs.filter((job) => job.name === 'sql' || job.deleted),
+  );
+  refuseChangedTakeover(status);
+  if (status.newest !== undefined || status.lost !== null || work.unnamed?.isKnown !== false) return status;
+  // Only the database may know the job that the command has had without its name.
+  const unnamed = { ...work, key: work.unnamed.key, runName: undefined, isAmend: false };
+  const ofUnnamed = await statusOf({ ...invocation, work: unnamed }, []);
+  return ofUnnamed.lost === null ? status : ofUnnamed;
 }
 
 /** @param newRequest is submitted if the planner decides on a new job */
@@ -119,8 +119,10 @@ async function act(
   newRequest: Submission,
 ): Promise<Start> {
   const { host, engine, work } = invocation;
-  const facts = await withChangedData(invocation, given);
-  await refuseDeleted(invocation, status, facts);
+  const facts = await withChangedData(invocation, await withDeletedJob(invocation, status, given));
+  const { lost } = status;
+  // `--amend` makes the job of another spelling that of the command.
+  if (lost?.isDone && lost.done >= lost.total && !keepsAnswers(facts) && !facts.amend) throw overError(lost.job);
   for (const job of status.elsewhere) await pauseIfPossible(engine.client, job);
   const driveWith = (request: Submission): Promise<Start> =>
     drive(facts, {
@@ -161,14 +163,9 @@ async function keepJob(
   { action, reason: { job }, repeated }: Keep<RunJob>,
 ): Promise<Start> {
   const { host, engine, work } = given;
-  if (!work.isAmend && job.done > 0 && job.changes.some(({ kind }) => kind === 'shell-function'))
-    host.warn(
-      `an exported function has changed since job ${job.id}, and the rows that are done stay as they are; --again runs all rows`,
-    );
   for (const change of job.changes.filter(isOfFixedData))
     host.warn(`${changeText(change)}, but all rows of job ${job.id} use the old content; --again uses the new one`);
-  const supplied = await acceptOpenedFiles(given, job);
-  const kept = { json: job.json, changes: [...job.changes, { kind: 'opened-files', names: supplied } as const] };
+  await acceptOpenedFiles(given, job);
   await cancelOpen(
     host,
     engine.client,
@@ -177,7 +174,8 @@ async function keepJob(
   const invocation = inThisDatabase(given, status, job.json);
   if (action === 'print') {
     await changeFields(invocation, job.json);
-    return { job: job.json, how: 'stored', retried: 0, kept };
+    if (work.isAmend) await renewLabels(invocation, job.json, false);
+    return { job: job.json, how: 'stored', retried: 0, kept: job };
   }
   if (repeated !== undefined) {
     host.warn(`${repetitionText(repeated)}, and they run again`);
@@ -185,7 +183,8 @@ async function keepJob(
   }
   const start = await continueJob(invocation, job);
   await renewLabels(invocation, job.json, takesCode(work, job));
-  return { ...start, kept };
+  await markUnread(invocation, job.json);
+  return { ...start, kept: job };
 }
 
 async function replaceJobs(
@@ -217,23 +216,6 @@ function earlyWarnings(job: JobJson & { readonly warnings?: readonly string[] })
   return job.warnings?.filter((text) => !(isInProof && isMovingKey(text))) ?? [];
 }
 
-/** Returns the jobs of the command, newest first. */
-async function jobsOf(client: RunClient, { key, request }: Work): Promise<readonly JobJson[]> {
-  const [labelled, first] = await Promise.all([
-    client.list({ labels: { [RUN_LABEL]: key }, limit: JOBS_SEEN }),
-    client.show(request.id ?? key).catch(unless('JOB_NOT_FOUND')),
-  ]);
-  if (request.id !== undefined && first !== null && first.deleted !== true && first.labels[RUN_LABEL] !== key) {
-    throw new PolarisError('SPEC_CONFLICT', `job ${first.id} belongs to another command`);
-  }
-  const later = labelled.filter(({ id }) => id !== key && id.endsWith(key.slice(-SHARED_DIGITS)));
-  return first === null ? later : [...later, first];
-}
-
-function laterId(key: string, id: string = randomUUID()): string {
-  return id.slice(0, -SHARED_DIGITS) + key.slice(-SHARED_DIGITS);
-}
-
 /**
  * Chooses the id of a new job, and submits it. A backfill uses its key whenever it can: if its record is lost, the
  * database still knows that id, and refuses it. Other jobs of `--again` never use the key, since a receiver would take
@@ -249,9 +231,12 @@ async function withNewId(
   // A name that was removed must not get its former idempotency keys. The leader accepts only one of two such submits.
   const isFenced = tableOf(request) !== null && commandMarkOf(invocation).isFenced;
   if (runName !== undefined && !isFenced) return submit(laterId(key));
-  // Two machines that have the same change submit the same job.
-  if (!isAgain && last !== undefined)
-    return submit(laterId(key, derivedId('changed code', `${last.id} ${request.code?.version}`)));
+  // Two machines that start at the same time submit the same job.
+  if (!isAgain && last !== undefined) {
+    const next = laterId(key, derivedId('changed code', `${last.id} ${request.code?.version}`));
+    const isSpent = (await invocation.engine.client.show(next).catch(unless('JOB_NOT_FOUND')))?.deleted === true;
+    return submit(isSpent ? laterId(key) : next);
+  }
   if (isOutdated || (isAgain && ((last ?? elsewhere[0]) !== undefined || tableOf(request) === null)))
     return submit(laterId(key));
   const id =
@@ -283,7 +268,7 @@ function submitJob(invocation: Invocation, decision: NewJob, given: Submission):
     decision.action === 'reuse' ? decision.reason.job.json : null,
     {
       ...(repeated && doneBeforeLabel(repeated)),
-      ...(decision.action === 'reuse' && repeatedBeforeLabel(decision.reason.job)),
+      ...repeatedBeforeLabel(decision),
     },
   );
   return decision.action === 'reuse' ? submitReusing(invocation, decision.reason, request, submit) : submit(request);

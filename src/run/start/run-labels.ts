@@ -2,14 +2,17 @@
  * Gives a job of `polaris run` the labels of model/previous.ts.
  */
 
+import { unless } from '../../base/failures/expected-errors.ts';
+import type { Reuse, StartOver } from '../../client/rerun/facts.ts';
+import { UNREAD } from '../../client/rerun/unread-result.ts';
 import { headOf } from '../../base/text/cut-text.ts';
 import { fingerprintLabel } from '../../client/code/fingerprint.ts';
 import { ANSWERS_SINCE_LABEL, answersSince } from '../../client/rerun/answer-age.ts';
-import { FINGERPRINT_LABEL } from '../../protocol/api/deletion-marks.ts';
+import { FINGERPRINT_LABEL, UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { fieldDifferences, resizesChunks } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
-import { hasEffects, isUnfinished } from '../../protocol/api/reuse.ts';
+import { isUnfinished } from '../../protocol/api/reuse.ts';
 import { LABEL_VALUE_LENGTH_MAX, LABELS_MAX, type Labels } from '../../state/model/annotations.ts';
 import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/avoided-workers.ts';
 import { differencesOf, namesOf, needsConsent } from '../model/amendments.ts';
@@ -28,7 +31,7 @@ import {
 } from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
 import { hasOneSyntax } from '../previous/changes.ts';
-import { changedVariables, variablesLabel } from '../versions/variables.ts';
+import { variablesLabel } from '../versions/variables.ts';
 
 /**
  * Adds the run's labels to a request. The user's labels take precedence if there is no room for all.
@@ -41,9 +44,10 @@ export function withOwnLabels(
   further: object = {},
 ): Submission {
   const { source } = invocation.work;
-  const program = programLabel(invocation, reused);
+  const program = programLabel(invocation);
   const differing = reused?.labels[DIFFERING_FILE_LABEL];
   const own = {
+    ...(request.named === undefined && UNREAD),
     ...(differing !== undefined && { [DIFFERING_FILE_LABEL]: differing }),
     ...(source !== null && { [INPUT_LABEL]: source }),
     ...program,
@@ -61,10 +65,21 @@ export function withOwnLabels(
 }
 
 /** A job inherits the count of repeats only from an unfinished one, so its proof needs a label for any others. */
-export function repeatedBeforeLabel({ json, isAside }: RunJob): Labels {
+export function repeatedBeforeLabel({ action, reason }: Reuse<RunJob> | StartOver<RunJob>): Labels {
+  if (!('job' in reason)) return {};
+  const { json, isAside, isOver, comparison, done } = reason.job;
   // A finished job is set aside only behind an interrupted one that was repeating its rows.
-  const hasRepeats = json.progress.reexecuted > 0 || (isAside === true && !isUnfinished(json));
-  return hasRepeats || REPEATED_BEFORE_LABEL in json.labels ? { [REPEATED_BEFORE_LABEL]: 'true' } : {};
+  const hasRepeats =
+    action === 'reuse'
+      ? json.progress.reexecuted > 0 || (isAside === true && !isUnfinished(json)) || REPEATED_BEFORE_LABEL in json.labels
+      : comparison === null && done > 0 && !isOver;
+  return hasRepeats ? { [REPEATED_BEFORE_LABEL]: 'true' } : {};
+}
+
+/** A job that goes on has a result to deliver, even if it was submitted without that label. */
+export async function markUnread({ engine, work }: Invocation, { id, labels }: JobJson): Promise<void> {
+  if (work.runName !== undefined || UNREAD_LABEL in labels) return;
+  await engine.client.label(id, { labels: UNREAD }).catch(unless('BAD_LABEL', 'FORBIDDEN'));
 }
 
 export function withTextColumns(request: Submission, columns: readonly string[]): Submission {
@@ -72,25 +87,20 @@ export function withTextColumns(request: Submission, columns: readonly string[])
   return { ...request, labels: { ...request.labels, [TEXT_COLUMNS_LABEL]: listValue(columns) } };
 }
 
-/** Updates the version labels of a job that continues, perhaps with a repaired script. */
-export async function renewProgramLabel(invocation: Invocation, job: JobJson): Promise<void> {
-  const isKnown = job.labels[PROGRAM_LABEL] !== undefined;
-  const hasRoom = job.labels[FUNCTIONS_LABEL] !== undefined || Object.keys(job.labels).length < LABELS_MAX;
-  const labels = { ...(isKnown && programLabel(invocation, job)), ...(hasRoom && functionsLabel(invocation)) };
-  if (Object.entries(labels).some(([name, value]) => job.labels[name] !== value))
-    await invocation.engine.client.label(job.id, { labels });
-}
-
 /** Records the script, the variables and the code with which a job goes on. */
 export async function renewLabels(invocation: Invocation, job: JobJson, hasNewCode: boolean): Promise<void> {
   const { engine, work } = invocation;
-  await renewProgramLabel(invocation, job);
-  if (changedVariables(invocation, job).length > 0)
-    await engine.client.label(job.id, { labels: variablesLabel(invocation, job) });
-  const labels = fingerprintLabel(work.request.code);
-  const hasRoom = Object.keys({ ...job.labels, ...work.request.labels, ...labels }).length <= LABELS_MAX;
-  if (hasNewCode && hasRoom && work.request.code?.fingerprint !== undefined)
-    await engine.client.label(job.id, { labels });
+  const wanted = {
+    ...programLabel(invocation),
+    ...functionsLabel(invocation),
+    ...variablesLabel(invocation, job),
+    ...(hasNewCode && fingerprintLabel(work.request.code)),
+  };
+  const hasRoom = Object.keys({ ...job.labels, ...work.request.labels, ...wanted }).length <= LABELS_MAX;
+  const changed = Object.entries(wanted).filter(
+    ([name, value]) => job.labels[name] !== value && (hasRoom || name in job.labels),
+  );
+  if (changed.length > 0) await engine.client.label(job.id, { labels: Object.fromEntries(changed) });
 }
 
 /**
@@ -117,7 +127,7 @@ function otherFieldsLabel({ work }: Invocation, reused: JobJson): Labels {
   return names.size === 0 ? {} : { [OTHER_FIELDS_LABEL]: listValue([...names]) };
 }
 
-export function listValue(names: readonly string[]): string {
+function listValue(names: readonly string[]): string {
   return headOf(plainText(names.join(', ')), LABEL_VALUE_LENGTH_MAX).trim();
 }
 
@@ -134,23 +144,20 @@ function functionsLabel({ work }: Invocation): Labels {
 }
 
 /**
- * Warns at the end of a job if its script was edited meanwhile. Each call reads the script again, so the edit has
- * affected the later rows.
+ * Returns whether the script was edited while the job ran. Each call reads the script again, so the rows are of two
+ * versions. The label then differs from any version, and the next command asks the user.
  */
-export async function checkProgram({ host, engine, work }: Invocation, job: JobJson): Promise<void> {
-  if (work.programVersion === null) return;
+export async function checkProgram({ engine, work }: Invocation, job: JobJson): Promise<boolean> {
+  if (work.programVersion === null) return false;
   const { programVersion } = await import('../versions/program-version.ts');
-  if ((await programVersion(work.request.metadata).catch(() => null)) === work.programVersion) return;
-  host.warn('the program was edited while the job ran, so its rows may be of two versions');
-  if (job.labels[PROGRAM_LABEL] === undefined || hasEffects(job)) return;
-  await engine.client.label(job.id, { labels: { [PROGRAM_LABEL]: SEVERAL_PROGRAMS } });
+  // A script that was removed has done no row in another version.
+  const version = await programVersion(work.request.metadata).catch(() => null);
+  if (version === null || version === work.programVersion) return false;
+  const labels = { [PROGRAM_LABEL]: SEVERAL_PROGRAMS };
+  await engine.client.label(job.id, { labels }).catch(unless('BAD_LABEL', 'FORBIDDEN'));
+  return true;
 }
 
-/** A job with effects keeps only its last version, since its rows are never run again for an edit. */
-function programLabel({ work }: Invocation, before: JobJson | null): Labels {
-  const version = work.programVersion;
-  if (version === null) return {};
-  const former = before?.labels[PROGRAM_LABEL] ?? version;
-  const isMixed = before !== null && former !== version && before.progress.done > 0 && !hasEffects(before);
-  return { [PROGRAM_LABEL]: isMixed && !work.isAmend ? SEVERAL_PROGRAMS : version };
+function programLabel({ work }: Invocation): Labels {
+  return work.programVersion === null ? {} : { [PROGRAM_LABEL]: work.programVersion };
 }

@@ -1,6 +1,9 @@
 /**
- * Checks the sources of a local job before its tasks start, and stores their record in its run.
+ * Finds the sources of a local job that have changed since its rows were done, and records them before its tasks start.
  */
+import type { Environment } from '../../base/system/assigned-variables.ts';
+import type { Change } from '../../client/rerun/facts.ts';
+import type { RunJob } from '../model/previous.ts';
 import { join, relative, resolve } from 'node:path';
 import { must } from '../../base/assert.ts';
 import { orNull } from '../../base/failures/or-null.ts';
@@ -12,14 +15,15 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunFolder } from '../folder/run-folder.ts';
 import { fileStats, watchForWrites } from '../folder/written-sources.ts';
 import type { Start } from '../model/backend.ts';
-import type { SourceChanges, SourceRecord } from '../model/sources.ts';
+import type { SourceRecord } from '../model/sources.ts';
 import type { Work } from '../model/work.ts';
 import { withPathsOf } from '../upgrade/absolute-sources.ts';
-import { compareSources, type PresentFile } from './compare-sources.ts';
-import { findNamedFiles, type NamedFile } from './named-files.ts';
+import { changedPaths, type PresentFile, renewSources, sourcesOf } from './compare-sources.ts';
+import { findNamedFiles, type NamedFile, pathsNamedIn } from './named-files.ts';
 import { argumentFiles, programFiles } from './program-version.ts';
 
-interface LocalRun {
+export interface LocalRun {
+  readonly environment: Environment;
   readonly folder: RunFolder;
   readonly id: string;
   readonly started: StartedNode;
@@ -27,10 +31,40 @@ interface LocalRun {
   readonly now: () => number;
 }
 
+/** Calls `use` with the node that has the previous job. */
+export type NodeOpener = <T>(use: (started: StartedNode) => Promise<T>) => Promise<T>;
+
+/**
+ * Returns the changed sources from which done rows of a previous job came, as far as the command has those rows. The
+ * node of that job is opened only if a file of a row has changed.
+ */
+export async function sourceChanges(run: LocalRun, previous: RunJob, withNode: NodeOpener): Promise<Change[]> {
+  const { work } = run;
+  const record = recordOf({ ...run, id: previous.run ?? run.id }, previous.json);
+  if (record === null) return [];
+  const isOwnOutput = ownOutputTest();
+  const changed = changedPaths(record.files).filter((path) => !isOwnOutput(must(fileStats(path), 'it was compared')));
+  const ofCommand = new Set(work.request.name === 'exec' ? argumentFiles(work.request.metadata) : []);
+  const ofRows = new Set(changed.filter((path) => !ofCommand.has(resolve(path))));
+  const named = ofRows.size === 0 || work.input === null ? [] : await pathsNamedIn(work.input, callOf(work), ofRows);
+  const files = named.length === 0 ? [] : await withNode((started) => filesOf({ ...run, started }, previous.json));
+  // The record of a named run also has files of done rows that the input of its newest job lacks.
+  const repaired = new Set(files.flatMap(({ path, isDone }) => (isDone ? [] : path)));
+  const hasRow = new Set(files.map(({ path }) => path));
+  const isOfDoneRow = (path: string) => (hasRow.has(path) ? !repaired.has(path) : Boolean(previous.absentRows));
+  const changes: Change[] = [
+    { kind: 'script', names: changedPaths(record.scripts) },
+    { kind: 'argument-files', names: changed.filter((path) => ofCommand.has(resolve(path))) },
+    { kind: 'row-files', names: named.filter(isOfDoneRow) },
+  ];
+  return changes.filter(({ names = [] }) => names.length > 0);
+}
+
 /** @throws PolarisError FOLDER_UNUSABLE */
-export async function checkSources(run: LocalRun, start: Start): Promise<SourceChanges> {
+export async function recordSources(run: LocalRun, start: Start): Promise<void> {
   const { folder, id, work, now } = run;
   const { job, how } = start;
+  if (how === 'stored' && !work.isAmend) return;
   const scripts = [...commandFiles(work, start, programFiles), ...typeFiles(run, start)];
   // Unlike a script, another file of the command line may be an output, as the files of rows may.
   const others = commandFiles(work, start, argumentFiles);
@@ -38,20 +72,11 @@ export async function checkSources(run: LocalRun, start: Start): Promise<SourceC
   const ofRows = (await filesOf(run, job)).filter(({ path }) => !others.some((other) => other.path === path));
   // Leave out the command's own output: the list of `ls | polaris run … > sums` includes `sums`.
   const isOwnOutput = ownOutputTest();
-  const present = {
-    scripts,
-    files: [...others, ...ofRows].filter(({ stats }) => !isOwnOutput(stats)),
-    doneRows: doneRowsOf(job),
-    isAmend: work.isAmend,
-    // Under a name, only `--amend` accepts a change.
-    isRepair: how !== 'stored' && work.runName === undefined,
-  };
-  const { next, changes } = compareSources(recorded, present, now);
-  if (how === 'stored' && !work.isAmend) return changes;
+  const files = [...others, ...ofRows].filter(({ stats }) => !isOwnOutput(stats));
+  const next = renewSources(recorded, { scripts, files }, now);
   if (next.scripts.length + next.files.length === 0) folder.remove(id, 'sources.json');
   else folder.write(id, 'sources.json', { jobId: job.id, ...next });
   if (how !== 'stored') for (const { path } of others) watchForWrites(folder, id, path);
-  return changes;
 }
 
 function doneRowsOf({ progress, named }: JobJson): number {
@@ -92,7 +117,7 @@ function commandFiles(
   });
 }
 
-/** Returns the user's files that an installed job type imports. Like a script, they may be edited to repair a job. */
+/** Returns the user's files that an installed job type imports. */
 function typeFiles(run: LocalRun, { job, how }: Pick<Start, 'job' | 'how'>): PresentFile[] {
   const imported = run.started.importsOf(job.name).map((file) => relative('.', file));
   // The record also has those that an earlier command saw loaded while the rows ran.
@@ -114,23 +139,20 @@ export function recordLateImports(run: LocalRun, job: JobJson): void {
   const known = new Set(record.scripts.map(({ path }) => path));
   const scripts = typeFiles(run, { job, how: 'continued' }).filter(({ path }) => !known.has(path) && !isWritten(path));
   if (scripts.length === 0 && kept.length === record.scripts.length) return;
-  const { next } = compareSources(null, { scripts, files: [], doneRows: 0, isAmend: false, isRepair: false }, run.now);
-  run.folder.write(run.id, 'sources.json', { ...record, scripts: [...kept, ...next.scripts] });
+  run.folder.write(run.id, 'sources.json', { ...record, scripts: [...kept, ...sourcesOf(scripts, run.now)] });
 }
 
 /** Finds the files that rows name. Returns none with `--files`, whose files are already part of the rows. */
 async function filesOf({ started: { node, data }, work, now }: LocalRun, { id }: JobJson): Promise<NamedFile[]> {
   if (work.input === null || work.files !== null) return [];
   const { spec, end, coverage } = must(node.replica?.table.job(id), 'the node of a run has its job');
-  const { command = [], cwd } = work.request.name === 'exec' ? (work.request.metadata ?? {}) : {};
   const input = new JobInput({ api: node.api, data, readQueue: new ReadQueue() }, id);
   try {
     return await findNamedFiles(
       {
         start: spec.start,
         end,
-        command: [command].flat().join(' '),
-        cwd: typeof cwd === 'string' ? cwd : '',
+        ...callOf(work),
         batchWith: (point) => input.batchWith(point),
         isDone: (point) => coverage.extentIn({ start: point, end: point + 1 }).width > 0,
       },
@@ -139,4 +161,9 @@ async function filesOf({ started: { node, data }, work, now }: LocalRun, { id }:
   } finally {
     await input.close();
   }
+}
+
+function callOf({ request }: Work): { readonly command: string; readonly cwd: string } {
+  const { command = [], cwd } = request.name === 'exec' ? (request.metadata ?? {}) : {};
+  return { command: [command].flat().join(' '), cwd: typeof cwd === 'string' ? cwd : '' };
 }

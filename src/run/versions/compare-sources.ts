@@ -1,15 +1,14 @@
 /**
- * Compares the sources of a job with their record, and makes the next record.
+ * Compares a source of a job with its record, and makes the next record.
  *
  * Invariants: a file is recorded only before a row that names it runs, so the outputs of done rows and rows that ran
- * without a record never count · a file is stale only if `changeOf` says so · it stays stale until it is accepted, or
- * restored before a further row is done.
+ * without a record never count · a file has changed only if `changeOf` says so.
  */
 
 import { budgetedHasher, type FileChange } from '../../base/system/file-version.ts';
 import { MIB } from '../../base/units.ts';
-import { type FileStats, stampOf } from '../folder/written-sources.ts';
-import type { Source, SourceChanges, SourceRecord } from '../model/sources.ts';
+import { type FileStats, fileStats, stampOf } from '../folder/written-sources.ts';
+import type { Source, SourceRecord } from '../model/sources.ts';
 import { NAMED_FILES_MAX, type NamedFile } from './named-files.ts';
 
 /**
@@ -21,85 +20,49 @@ export const HASHED_SOURCE_BYTES_MAX = 64 * MIB;
 /** On a network disk this bound is reached first. */
 export const SOURCE_HASHING_MS = 2_000;
 
-export interface PresentFile extends Omit<NamedFile, 'template'> {
-  /** Absent for a file of the command line, which all rows use. */
-  readonly template?: string;
-}
+export type PresentFile = Omit<NamedFile, 'template'>;
 
 type Sources = Omit<SourceRecord, 'jobId'>;
-type Hasher = (file: PresentFile) => string | null;
+type Hasher = (file: Pick<PresentFile, 'path' | 'stats'>) => string | null;
 
-interface PresentSources {
-  readonly scripts: readonly PresentFile[];
-  readonly files: readonly PresentFile[];
-  readonly doneRows: number;
-  /** The user accepts the done rows, whatever has changed. */
-  readonly isAmend: boolean;
-  /** Whether an edit of a script counts as a repair, which keeps the done rows. An edit of another file never does. */
-  readonly isRepair: boolean;
+/** Returns the record with which a job goes on. The planner has accepted whatever has changed. */
+export function renewSources(
+  recorded: Sources | null,
+  { scripts, files }: { readonly scripts: readonly PresentFile[]; readonly files: readonly PresentFile[] },
+  now: () => number,
+): Sources {
+  const hash = boundedHasher(now);
+  const renewed = (file: PresentFile, former: Map<string, Source>): Source[] => {
+    const source = former.get(file.path);
+    former.delete(file.path);
+    if (source === undefined) return file.isLeft ? [sourceOf(file, hash)] : [];
+    const stamp = stampOf(file.stats);
+    if (stamp === source.stamp && source.state === 'same') return [source];
+    const state = file.isDone ? changeOf(source, file.stats) : 'changed';
+    return [state === 'changed' ? sourceOf(file, hash) : { ...source, stamp, state }];
+  };
+  const formerScripts = byPath(recorded?.scripts);
+  const otherFiles = byPath(recorded?.files);
+  const ownFiles = files.flatMap((file) => renewed(file, otherFiles));
+  return {
+    scripts: scripts.flatMap((script) => renewed(script, formerScripts)),
+    files: [...ownFiles, ...otherFiles.values()].slice(0, NAMED_FILES_MAX),
+    inUseCount: files.some(({ isLeft }) => isLeft) ? ownFiles.length : 0,
+  };
 }
 
-export function compareSources(
-  recorded: Sources | null,
-  { scripts, files, doneRows, isAmend, isRepair }: PresentSources,
-  now: () => number,
-): { readonly next: Sources; readonly changes: SourceChanges } {
+/** Describes files as they are now. */
+export function sourcesOf(files: readonly Pick<PresentFile, 'path' | 'stats'>[], now: () => number): Source[] {
   const hash = boundedHasher(now);
-  const compared = (file: PresentFile, source: Source): Source => {
-    const stamp = stampOf(file.stats);
-    const { doneRowsAtChange = doneRows, ...former } = source;
-    // Rows were done with each of two contents, so no content makes all answers current.
-    if (doneRowsAtChange !== doneRows) return source;
-    const state = changeOf(source, file.stats);
-    return { ...former, stamp, state, ...(state === 'changed' && file.isLeft && { doneRowsAtChange }) };
-  };
-  const accepted = new Set<string>();
-  const renewed = (file: PresentFile, source: Source | undefined): Source | null => {
-    if (source === undefined) return file.isLeft ? sourceOf(file, hash) : null;
-    if (stampOf(file.stats) === source.stamp && source.state === 'same') return source;
-    if (!file.isDone) return sourceOf(file, hash);
-    const next = compared(file, source);
-    if (!isAmend || next.state === 'same') return next;
-    accepted.add(file.path);
-    return sourceOf(file, hash);
-  };
+  return files.map((file) => sourceOf(file, hash));
+}
 
-  const repaired: string[] = [];
-  const formerScripts = byPath(recorded?.scripts);
-  const ownScripts = scripts.flatMap((script) => {
-    const source = renewed(script, formerScripts.get(script.path));
-    if (source?.state !== 'changed' || !isRepair) return source ?? [];
-    repaired.push(script.path);
-    return sourceOf(script, hash);
+/** Returns the paths of the sources that are known to have other content now. A missing file is no change. */
+export function changedPaths(sources: readonly Source[]): string[] {
+  return sources.flatMap((source) => {
+    const stats = fileStats(source.path);
+    return stats !== null && changeOf(source, stats) === 'changed' ? source.path : [];
   });
-
-  const templates = new Set<string>();
-  const otherFiles = byPath(recorded?.files);
-  const ownFiles = files.flatMap((file) => {
-    const source = renewed(file, otherFiles.get(file.path));
-    otherFiles.delete(file.path);
-    if (source !== null && source.state !== 'same' && file.template !== undefined) templates.add(file.template);
-    return source ?? [];
-  });
-
-  const pathsIn = (wanted: FileChange): string[] => {
-    const sources = [...ownScripts, ...ownFiles].filter(({ state }) => state === wanted);
-    return [...new Set(sources.map(({ path }) => path))];
-  };
-  return {
-    next: {
-      scripts: ownScripts,
-      files: [...ownFiles, ...otherFiles.values()].slice(0, NAMED_FILES_MAX),
-      inUseCount: files.some(({ isLeft }) => isLeft) ? ownFiles.length : 0,
-    },
-    changes: {
-      stale: pathsIn('changed'),
-      touched: pathsIn('touched'),
-      repaired,
-      accepted: [...accepted],
-      templates: [...templates],
-    },
-  };
 }
 
 /** Compares the file that is at the path of a source now with the one from which the done rows came. */
@@ -117,7 +80,7 @@ export function changeOf(source: Source, stats: FileStats): FileChange {
   return mayBeTouched ? 'touched' : 'changed';
 }
 
-function sourceOf(file: PresentFile, hash: Hasher): Source {
+function sourceOf(file: Pick<PresentFile, 'path' | 'stats'>, hash: Hasher): Source {
   const { path, stats } = file;
   return {
     path,

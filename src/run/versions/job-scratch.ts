@@ -4,7 +4,7 @@
 import { join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { orNull } from '../../base/failures/or-null.ts';
-import type { Environment } from '../../base/system/assigned-variables.ts';
+import { assignedVariables, type Environment } from '../../base/system/assigned-variables.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { OpenedRecord, openedDirOf } from '../../worker/jobhost/function/opened-record.ts';
 import type { RunFolder } from '../folder/run-folder.ts';
@@ -37,10 +37,24 @@ export function lostScratchOf(place: Place, job: Pick<JobJson, 'id' | 'reused'>)
   }));
 }
 
-/** Returns the variables of the scratch folders that had other input files for some done rows of the job. */
+/**
+ * Returns the variables of the scratch folders that had other input files for the done rows. Without a scheduler, other
+ * programs share the folder, so its files say nothing about the rows.
+ */
 export function restagedScratchOf(place: Place, job: Pick<JobJson, 'id' | 'reused'>): string[] {
-  const { folders, restaged = [] } = recordOf(place, job);
-  return [...new Set([...restagedFolders(folders, place.environment), ...restaged])];
+  const hasScheduler = assignedVariables(place.environment).some(([name]) => name !== 'TMPDIR');
+  return hasScheduler ? restagedFolders(recordOf(place, job).folders, place.environment) : [];
+}
+
+/** Forgets the files that a job's scratch folders have lost or replaced, so that the user is asked only once. */
+export function acceptScratch(place: Place, job: Pick<JobJson, 'id' | 'reused'>): void {
+  const { folder, runId, environment } = place;
+  const { folders, lost } = recordOf(place, job);
+  const changed = [...lostScratchFolders(folders, environment), ...restagedFolders(folders, environment)];
+  if (changed.length === 0) return;
+  const kept = Object.fromEntries(Object.entries(folders).filter(([name]) => !changed.includes(name)));
+  const stored = folder.read(runId, 'scratch.json')?.jobs;
+  folder.write(runId, 'scratch.json', { jobs: { ...stored, [job.id]: { folders: kept, lost } } });
 }
 
 /**
@@ -59,12 +73,11 @@ export function watchScratch(
   const former = job.progress.done === 0 ? { folders: {}, lost: [] } : recordOf(place, job);
   const gone = lostScratchFolders(former.folders, environment);
   const lost = [...new Set([...former.lost, ...gone])];
-  const restaged = job.progress.done === 0 ? [] : restagedScratchOf(place, job);
   const kept = Object.fromEntries(Object.entries(former.folders).filter(([name]) => !gone.includes(name)));
   const store = (folders: JobScratch['folders']): void => {
     const stored = folder.read(runId, 'scratch.json')?.jobs ?? {};
-    const record = { folders, lost, restaged };
-    if (isDeepStrictEqual(stored[job.id] ?? { folders: {}, lost: [], restaged: [] }, record)) return;
+    const record = { folders, lost };
+    if (isDeepStrictEqual(stored[job.id] ?? { folders: {}, lost: [] }, record)) return;
     // A full disk must not stop the run for the sake of a warning.
     orNull(() => folder.write(runId, 'scratch.json', { jobs: { ...stored, [job.id]: record } }));
   };

@@ -2,6 +2,7 @@
  * Finds the files that the rows of a job name: in a text column, or through a word of the command line such as
  * `in/{row.id}.jpg`.
  */
+import type { Input } from '../model/input.ts';
 import { isAbsolute, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { DataType, type RecordBatch } from 'apache-arrow';
@@ -55,7 +56,7 @@ export async function findNamedFiles(rows: JobRows, now: () => number): Promise<
   const files = new Map<string, NamedFile>();
   const add = (name: string | null, template: string, point: Point): boolean => {
     if (name === null || name.length > PATH_LENGTH_MAX) return false;
-    const path = rows.cwd === '' || isAbsolute(name) ? name : join(rows.cwd, name);
+    const path = pathOf(name, rows.cwd);
     let file = files.get(path);
     if (file === undefined) {
       const stats = fileStats(path);
@@ -87,6 +88,32 @@ export async function findNamedFiles(rows: JobRows, now: () => number): Promise<
     await nextTurn();
   }
   return [...files.values()];
+}
+
+/** Returns those of the paths that a row of the input names. */
+export function pathsNamedIn(
+  input: Pick<Input, 'read'>,
+  { command, cwd }: Pick<JobRows, 'command' | 'cwd'>,
+  paths: ReadonlySet<string>,
+): Promise<string[]> {
+  return input.read(async (batches) => {
+    const found = new Set<string>();
+    for await (const batch of batches) {
+      for (const template of templatesOf(batch, command)) {
+        const nameAt = pathReader(template, batch);
+        for (let row = 0; row < batch.numRows; row++) {
+          const name = nameAt(row);
+          if (name !== null && paths.has(pathOf(name, cwd))) found.add(pathOf(name, cwd));
+        }
+      }
+      if (found.size === paths.size) break;
+    }
+    return [...found];
+  });
+}
+
+function pathOf(name: string, cwd: string): string {
+  return cwd === '' || isAbsolute(name) ? name : join(cwd, name);
 }
 
 /** Returns only templates that `--files` accepts. */

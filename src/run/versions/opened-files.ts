@@ -134,14 +134,14 @@ export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun, accepted: reado
   });
 }
 
-/** Warns if the rows of a job are not all from the present content of its files, and returns those files. */
-export async function warnOfOpenedFiles(host: RunHost, runId: string, job: JobJson, moment: Moment): Promise<string[]> {
+/** Warns if the rows of a job are not all from the present content of its files. */
+export async function warnOfOpenedFiles(host: RunHost, runId: string, job: JobJson, moment: Moment): Promise<void> {
   const { id, progress, code } = job;
   const file = recordFileOf({ runId, jobId: id });
   if (progress.done === 0) {
     // No row came from what was read so far, as when a broken model is replaced.
     if (moment === 'continued') usable(file, () => rmSync(file, { force: true }));
-    return [];
+    return;
   }
   if (moment === 'continued' && code?.kind === 'python' && !knowsOpenedFiles(runId, id)) {
     usable(file, () => {
@@ -151,7 +151,6 @@ export async function warnOfOpenedFiles(host: RunHost, runId: string, job: JobJs
   }
   const changed = await changedOpenedFiles(runId, id);
   if (changed.length > 0) host.warn(openedFilesText(job, changed, moment));
-  return changed;
 }
 
 /**
@@ -171,20 +170,18 @@ export async function passOnOpenedFiles(
 }
 
 /**
- * Accepts the changed or supplied files of a job that keeps its rows, so that the user is not asked again. Returns the
- * supplied ones.
+ * Accepts the changed or supplied files of a job that keeps its rows, so that the user is not asked again.
  */
 export async function acceptOpenedFiles(
   { host, engine }: Invocation,
   { json: job, run, changes }: RunJob,
-): Promise<readonly string[]> {
-  if (run === null || job.code === undefined || job.progress.done === 0) return [];
+): Promise<void> {
+  if (run === null || job.code === undefined || job.progress.done === 0) return;
   const own = { runId: run, jobId: job.id };
   const changed = changes.find(({ kind }) => kind === 'opened-files')?.names;
   if (changed !== undefined) await warnOfOpenedFiles(host, run, job, isContinuable(job) ? 'continued' : 'stored');
   const supplied = changed === undefined && isContinuable(job) ? await repairedFiles(engine, own, job.reason) : [];
   accept(own, changed ?? supplied);
-  return supplied;
 }
 
 /**

@@ -55,12 +55,6 @@ export function lostScratchFolders(record: ScratchRecord | undefined, environmen
   });
 }
 
-/** Whether a scratch folder still has a file that was written after this time, in epoch ms. */
-export function hasNewFiles(folder: string, since: number): boolean {
-  const entries = entriesOf([folder], Infinity);
-  return entries.length === SEARCHED_ENTRIES_MAX || newFiles(folder, entries, since).length > 0;
-}
-
 export class ScratchFiles {
   readonly #folders: readonly WatchedFolder[];
   readonly #inherited: ScratchRecord;

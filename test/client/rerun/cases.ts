@@ -68,6 +68,7 @@ const TABLE: readonly Row[] = [
   ['a name, changed code, no row done', { isNamed, ...own(allFailed, code) }, 'start-over changed'],
   ['a name, changed code, no row done by the last job', { isNamed, ...own(allFailed, code, { absentRows: 5 }) }, 'refuse changed'],
   ['a name, a replaced planned dataset', { isNamed, canReuse: false, ...own(finished, changed('planned-input')) }, 'print same-rows'],
+  ['a name, unfinished, a replaced planned dataset', { isNamed, canReuse: false, ...own(changed('planned-input')) }, 'refuse changed'],
   ['a name, an edited script', { isNamed, ...own(changed('script')) }, 'refuse changed'],
   ['a name, a token for one that was refused', { isNamed, ...own(changed('refused-token')) }, 'reuse named'],
   ['a name, another delivery, amend', { isNamed, amend, ...own(changed('delivery')) }, 'refuse changed'],
