@@ -40,10 +40,7 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
  * Returns the versions of the program's script and exported functions. The workers of a cluster may share the script
  * with this machine, but not its read permissions or its exported functions.
  */
-async function versionsOf(
-  scope: Scope | null,
-  { request, codePaths }: WorkOptions,
-): Promise<ProgramVersions> {
+async function versionsOf(scope: Scope | null, { request, codePaths }: WorkOptions): Promise<ProgramVersions> {
   if (request.name !== 'exec' || codePaths !== null) return { programVersion: null, functionsVersion: null };
   const { programVersion, functionsVersion } = await import('./versions/program-version.ts');
   return {

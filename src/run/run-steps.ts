@@ -68,19 +68,18 @@ export async function beginWork(
 
 /**
  * Returns what keeps a command from succeeding although the rows of its job are done: files that have changed between
- * two rows, and an undelivered notice.
+ * two rows, and an undelivered notice. Call it before `finishWork`.
  */
 export async function checkEnd(invocation: Invocation, job: JobJson, how: Start['how']): Promise<readonly string[]> {
   const { host, backend, engine, work, signal } = invocation;
   const problems: string[] = [];
   const mixedFiles = mixedFilesOf(invocation, job);
   if (mixedFiles.length > 0) problems.push(`${changedFilesText(mixedFiles)} between two rows. ${AMEND_OR_AGAIN}`);
-  else if (backend.scope === null) await warnOfOpenedFiles(host, runIdOf(work), job, how === 'stored' ? 'stored' : 'ended');
+  else if (backend.scope === null)
+    await warnOfOpenedFiles(host, runIdOf(work), job, how === 'stored' ? 'stored' : 'ended');
   if (how !== 'stored' && (await checkProgram(invocation, job)))
     problems.push(`the program was edited while the job ran. ${AMEND_OR_AGAIN}`);
-  // A closed stdout is no reason to give a notice up.
-  const stopped = signal.aborted && signal.reason === 'SIGPIPE' ? new AbortController().signal : signal;
-  const notice = (await engine.awaitNotices?.(job.id, stopped)) ?? null;
+  const notice = (await engine.awaitNotices?.(job.id, signal)) ?? null;
   if (notice !== null) problems.push(`${notice}, and ${sameCommand(invocation)} repeats it`);
   return problems;
 }
@@ -89,7 +88,12 @@ export async function checkEnd(invocation: Invocation, job: JobJson, how: Start[
  * Closes the engine after the end of the job.
  * @param isDelivered the command has written the whole result and will exit with 0, so its run is over
  */
-export async function finishWork(invocation: Invocation, job: JobJson, how: Start['how'], isDelivered: boolean): Promise<void> {
+export async function finishWork(
+  invocation: Invocation,
+  job: JobJson,
+  how: Start['how'],
+  isDelivered: boolean,
+): Promise<void> {
   const { host, backend, engine, work } = invocation;
   const mayBeKept = !isDelivered || work.runName !== undefined || keepsAnswers(factsOf(work, null));
   if (backend.scope === null && mayBeKept && (how !== 'stored' || work.isAmend))

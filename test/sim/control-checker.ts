@@ -183,7 +183,12 @@ export class ControlChecker {
     const job = this.#table.job(id);
     if (job === undefined || !supports(this.#table.protocol, 'unverifiedEnds')) return false;
     const hasDoubt = job.doubts.some(({ kind }) => kind !== 'join');
-    return job.uncertainPoints > 0 || hasDoubt || (job.partitions?.skipped.length ?? 0) > 0;
+    return (
+      job.uncertainPoints > 0 ||
+      hasDoubt ||
+      job.sink?.details?.warning !== undefined ||
+      (job.partitions?.skipped.length ?? 0) > 0
+    );
   }
 
   /** The predecessor of this job is finished. */

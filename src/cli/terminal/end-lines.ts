@@ -1,11 +1,16 @@
 /**
  * The lines on stderr that qualify the end of a job: its notes, and the warnings of its tasks about joins.
  */
+
 import { joinWarningIn } from '../../jobtype/join-warning.ts';
+import { droppedText } from '../../protocol/api/dropped-text.ts';
 import { endNotes, uncountedFlawTexts } from '../../protocol/api/end-texts.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import { sinkProblem } from '../../state/model/sink-problem.ts';
+import type { CoveredFacts } from '../../state/model/success.ts';
 import type { CliClient, CliIo } from './io.ts';
+import type { Field } from './render.ts';
 
 /** A task warns once it has a table and its first rows, so the warning is near the start of a log of any length. */
 export const SEARCHED_LINES_MAX = 2_000;
@@ -42,4 +47,14 @@ export async function joinWarnings(client: LogReader, job: JobJson): Promise<rea
     // An unreadable log must not replace the exit code of the job.
   }
   return [...warnings];
+}
+
+/** Returns the fields of `job show` and `job verify` about what the counts of points do not tell. */
+export function flawFields(job: CoveredFacts): readonly Field[] {
+  const finding = sinkProblem(job.sink);
+  return [
+    ['dropped', job.dropped && droppedText(job.dropped)],
+    ...(job.doubts ?? []).map(({ text }) => ['doubt', plainText(text)] as const),
+    ['finding', finding && plainText(finding)],
+  ];
 }

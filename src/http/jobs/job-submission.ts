@@ -9,8 +9,6 @@
  * the id of its job.
  */
 
-import { UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
-import { mayUse } from '../access/access-guard.ts';
 import type { FastifyRequest } from 'fastify';
 import { v4 } from 'uuid';
 import { withoutNulls } from '../../base/collections/without-nulls.ts';
@@ -22,6 +20,7 @@ import { readTraceparent } from '../../base/services/traceparent.ts';
 import { abridgedList } from '../../base/text/cut-text.ts';
 import { nearestName } from '../../base/text/nearest-name.ts';
 import type { JobId } from '../../base/types.ts';
+import { UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { runNameKey } from '../../protocol/api/named-run.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
@@ -32,6 +31,7 @@ import { offersPipeline } from '../../state/model/pipelines.ts';
 import { UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import { mayUse } from '../access/access-guard.ts';
 import { proposeWithCode, typeOfJob } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
 import { callNode, readTable, requireProtocol, type SubmitOutcome } from '../request/node-calls.ts';
@@ -40,8 +40,8 @@ import {
   type CheckedSubmission,
   type ParsedJob,
   parseSubmission,
-  type Submission,
   type ReuseFields,
+  type Submission,
 } from '../request/request-schema.ts';
 import { requesterOf, tokenOf } from '../request/requester.ts';
 import { checkUnderstood, rulesOf, workerProtocolOf } from './bundled/bundled-rules.ts';

@@ -237,7 +237,10 @@ export function parseSubmission(body: unknown): Submission {
   if (rerunAt !== undefined && (reuse === undefined || named !== undefined))
     throw new PolarisError('BAD_REQUEST', 'rerunAt needs reuse, and a job without a run name');
   if (named !== undefined && reuse !== undefined && (reuse !== (named.previous ?? reuse) || loose === true)) {
-    throw new PolarisError('BAD_REQUEST', 'a job of a named run can only reuse named.previous if it has one, and without loose');
+    throw new PolarisError(
+      'BAD_REQUEST',
+      'a job of a named run can only reuse named.previous if it has one, and without loose',
+    );
   }
   return {
     ...describedIn(fields),

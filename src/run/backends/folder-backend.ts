@@ -2,8 +2,6 @@
  * A run in the current folder: each command has a node of its own there, which lives in this process and stops with it.
  */
 
-import { nameRun } from '../folder/name-run.ts';
-import { mayBeAdopted } from '../model/previous.ts';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../base/assert.ts';
@@ -16,12 +14,14 @@ import { isFunction } from '../../state/model/job-code.ts';
 import { ANY_FUNCTION } from '../../worker/jobhost/protocol/code-entries.ts';
 import { tableOf } from '../backfill/backfills.ts';
 import { atMostOnceKey } from '../folder/clean-up.ts';
+import { nameRun } from '../folder/name-run.ts';
 import { previousRuns } from '../folder/previous-runs.ts';
 import { RunFolder, runsAnew, tombstoneFor } from '../folder/run-folder.ts';
 import { jobsOfRun, Visit } from '../folder/visit-run.ts';
 import type { Backend, Engine, KnownRuns } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { keyOf, keyOfJob } from '../model/identity.ts';
+import { mayBeAdopted } from '../model/previous.ts';
 import { runIdOf, type Work } from '../model/work.ts';
 import { stoppedAtCredentials } from '../previous/changes.ts';
 import { watchScratch } from '../versions/job-scratch.ts';

@@ -11,8 +11,6 @@
  * that was written by a later version is not opened.
  */
 
-import { hasEffects } from '../../protocol/api/reuse.ts';
-import { isUnverified } from '../../state/model/success.ts';
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -34,7 +32,9 @@ import { orNull } from '../../base/failures/or-null.ts';
 import { RUNS_DIR_VARIABLE } from '../../base/system/runs-dir.ts';
 import type { Json, Range } from '../../base/types.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { hasEffects } from '../../protocol/api/reuse.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
+import { isUnverified } from '../../state/model/success.ts';
 import { startTimeOf } from '../../worker/jobhost/protocol/processes.ts';
 import type { JobScratch } from '../model/scratch.ts';
 import type { Source, SourceRecord } from '../model/sources.ts';

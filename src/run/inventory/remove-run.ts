@@ -13,7 +13,13 @@ import { jobsOfRun } from '../folder/visit-run.ts';
 import type { RunHost } from '../model/host.ts';
 
 /** What the command of a removed run does when it is repeated. */
-export type NextCommand = 'starts-fresh' | 'runs-anew' | 'needs-again' | 'asks-database' | 'map-starts-over' | 'script-starts-over';
+export type NextCommand =
+  | 'starts-fresh'
+  | 'runs-anew'
+  | 'needs-again'
+  | 'asks-database'
+  | 'map-starts-over'
+  | 'script-starts-over';
 
 /** Moves a run to the trash; `emptyTrash` frees the space. @throws PolarisError ALREADY_RUNNING, FOLDER_UNUSABLE */
 export async function removeRun(host: RunHost, folder: RunFolder, id: string): Promise<NextCommand> {
@@ -24,7 +30,8 @@ export async function removeRun(host: RunHost, folder: RunFolder, id: string): P
   let next: NextCommand | null = null;
   await whileOwned(folder, id, () => {
     next = nextCommandOf(folder, id);
-    if (next === 'runs-anew' || next === 'needs-again' || next === 'map-starts-over') leaveTombstones(folder, id, host.now());
+    if (next === 'runs-anew' || next === 'needs-again' || next === 'map-starts-over')
+      leaveTombstones(folder, id, host.now());
     discard(folder, id);
   });
   if (next === null) throw new PolarisError('ALREADY_RUNNING', 'another process is using it');

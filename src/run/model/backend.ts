@@ -3,12 +3,12 @@
  */
 
 import type { Point, Range } from '../../base/types.ts';
+import type { Change } from '../../client/rerun/facts.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobTraits } from '../../state/model/job-traits.ts';
 import type { LostFiles } from '../durability/lost-files.ts';
 import type { RunClient, RunHost } from './host.ts';
 import type { RunJob, StoredJobs } from './previous.ts';
-import type { Change } from '../../client/rerun/facts.ts';
 import type { Scope, Work } from './work.ts';
 
 export type Interruption = StopCause | 'timeout';
@@ -65,8 +65,8 @@ export interface Engine {
   drain?(id: string): Promise<CutOff | null>;
   /** Lets persistent Python processes and programs exit after a local job has ended. */
   closeKept?(): Promise<void>;
-  /** Names the rows of a local job whose files may be lost. Call it after `finish`. */
-  lostFiles?(id: string): Promise<LostFiles | null>;
+  /** Names the rows of a local job whose files may be lost. */
+  lostFiles?(id: string, isAccepted: boolean): Promise<LostFiles | null>;
   /**
    * Ends this command's work on the job. Returns the job if it has stopped, and null if it continues without the
    * command.
@@ -88,8 +88,6 @@ export interface Start {
   readonly how: 'new' | 'continued' | 'stored';
   /** Failed points that run again. */
   readonly retried: number;
-  /** The database of a backfill would not show that its table was emptied since the job began. */
-  readonly hidesTruncate?: boolean;
   /** The job whose done rows the command keeps, and how the command differs from it. */
   readonly kept?: Pick<RunJob, 'json' | 'changes'> | undefined;
 }

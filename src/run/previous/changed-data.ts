@@ -2,7 +2,7 @@
  * Finds the changes of previous jobs that need an open node: those of local files and variables, of the dataset of a
  * plan, and of broadcast tables. Only the Master knows the sources of the tables, so the leader calls it again.
  */
-import { changedVariables } from '../versions/variables.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import { nothingRan } from '../../client/rerun/driver.ts';
@@ -11,6 +11,7 @@ import { keepsAnswers, plan } from '../../client/rerun/planner.ts';
 import { plannedRowsName } from '../../protocol/api/input-files.ts';
 import type { Invocation } from '../model/backend.ts';
 import type { RunJob } from '../model/previous.ts';
+import { changedVariables } from '../versions/variables.ts';
 
 /** @throws PolarisError if the Master cannot make its tables */
 export async function withChangedData(invocation: Invocation, given: Facts<RunJob>): Promise<Facts<RunJob>> {

@@ -22,13 +22,7 @@ import { RunFolder } from '../folder/run-folder.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
-import {
-  FUNCTIONS_LABEL,
-  PROGRAM_LABEL,
-  type RunJob,
-  SAME_SYNTAX_LABEL,
-  type StoredJob,
-} from '../model/previous.ts';
+import { FUNCTIONS_LABEL, PROGRAM_LABEL, type RunJob, SAME_SYNTAX_LABEL, type StoredJob } from '../model/previous.ts';
 import { runIdOf, type Work } from '../model/work.ts';
 import { misreadSyntax } from '../upgrade/misread-scripts.ts';
 import { changedOpenedFiles } from '../versions/opened-files.ts';

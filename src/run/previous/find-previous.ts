@@ -3,10 +3,10 @@
  * belongs to.
  */
 
-import { isOver } from '../../client/rerun/unread-result.ts';
 import type { Facts } from '../../client/rerun/facts.ts';
 import { keepsAnswers, mayRestart, plan } from '../../client/rerun/planner.ts';
 import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
+import { isOver } from '../../client/rerun/unread-result.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects, isContinuable } from '../../protocol/api/reuse.ts';
 import { mayBeUnchanged } from '../backfill/backfills.ts';

@@ -31,7 +31,8 @@ export async function adoptedJob(invocation: Invocation, name: string): Promise<
         ? await jobsOf(client, { ...work, key: work.unnamed.key })
         : [];
   if (job?.deleted === true) return (await mayHaveAdopted(invocation)) ? job : undefined;
-  if (job === undefined || !mayBeAdopted(job) || RUN_NAME_LABEL in job.labels || job.named !== undefined) return undefined;
+  if (job === undefined || !mayBeAdopted(job) || RUN_NAME_LABEL in job.labels || job.named !== undefined)
+    return undefined;
   try {
     return await client.label(job.id, { labels: { [RUN_NAME_LABEL]: name, [ADOPTED_ROWS_LABEL]: rowsDigest(work) } });
   } catch (thrown) {

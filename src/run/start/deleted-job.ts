@@ -2,17 +2,18 @@
  * Decides about a command whose last job a cluster has evicted, or a user has deleted. Only its end state is known. If
  * the run is over and has no effects, the command runs anew. Otherwise it would repeat rows, or print an older result.
  */
-import { keepsAnswers } from '../../client/rerun/planner.ts';
-import { hasEffects } from '../../protocol/api/reuse.ts';
-import { runJob } from '../previous/changes.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { deletionMarks, wasLatestDeleted } from '../../client/rerun/deleted-job.ts';
 import type { Facts } from '../../client/rerun/facts.ts';
+import { keepsAnswers } from '../../client/rerun/planner.ts';
 import { newestFirst } from '../../client/rerun/previous-job.ts';
 import { seriesOfAnyInput, seriesOfRun } from '../../protocol/api/deletion-marks.ts';
+import { hasEffects } from '../../protocol/api/reuse.ts';
 import type { BackfillStatus } from '../backfill/backfill-start.ts';
 import type { Invocation } from '../model/backend.ts';
 import type { RunJob } from '../model/previous.ts';
+import { runJob } from '../previous/changes.ts';
 
 /** Returns the facts with what is left of the command's last job. @throws PolarisError RUN_REMOVED */
 export async function withDeletedJob(
@@ -52,6 +53,7 @@ export async function withDeletedJob(
 /** Whether a job of the command would have effects. Its type may allow no other delivery than one with effects. */
 export async function asksForEffects({ engine, work: { request } }: Invocation): Promise<boolean> {
   if (hasEffects(request)) return true;
-  const type = request.code?.manifest.description ?? (await engine.client.jobTypes()).find(({ name }) => name === request.name);
+  const type =
+    request.code?.manifest.description ?? (await engine.client.jobTypes()).find(({ name }) => name === request.name);
   return type?.deliveries?.includes('at-least-once') === false;
 }

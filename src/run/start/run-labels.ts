@@ -3,11 +3,11 @@
  */
 
 import { unless } from '../../base/failures/expected-errors.ts';
-import type { Reuse, StartOver } from '../../client/rerun/facts.ts';
-import { UNREAD } from '../../client/rerun/unread-result.ts';
 import { headOf } from '../../base/text/cut-text.ts';
 import { fingerprintLabel } from '../../client/code/fingerprint.ts';
 import { ANSWERS_SINCE_LABEL, answersSince } from '../../client/rerun/answer-age.ts';
+import type { Reuse, StartOver } from '../../client/rerun/facts.ts';
+import { UNREAD } from '../../client/rerun/unread-result.ts';
 import { FINGERPRINT_LABEL, UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { fieldDifferences, resizesChunks } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
@@ -18,7 +18,6 @@ import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/avoided-workers.ts';
 import { differencesOf, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import {
-  DIFFERING_FILE_LABEL,
   FUNCTIONS_LABEL,
   INPUT_LABEL,
   OTHER_FIELDS_LABEL,
@@ -44,13 +43,10 @@ export function withOwnLabels(
   further: object = {},
 ): Submission {
   const { source } = invocation.work;
-  const program = programLabel(invocation);
-  const differing = reused?.labels[DIFFERING_FILE_LABEL];
   const own = {
     ...(request.named === undefined && UNREAD),
-    ...(differing !== undefined && { [DIFFERING_FILE_LABEL]: differing }),
     ...(source !== null && { [INPUT_LABEL]: source }),
-    ...program,
+    ...programLabel(invocation),
     ...functionsLabel(invocation),
     ...further,
     ...(reused !== null && otherFieldsLabel(invocation, reused)),
@@ -71,7 +67,9 @@ export function repeatedBeforeLabel({ action, reason }: Reuse<RunJob> | StartOve
   // A finished job is set aside only behind an interrupted one that was repeating its rows.
   const hasRepeats =
     action === 'reuse'
-      ? json.progress.reexecuted > 0 || (isAside === true && !isUnfinished(json)) || REPEATED_BEFORE_LABEL in json.labels
+      ? json.progress.reexecuted > 0 ||
+        (isAside === true && !isUnfinished(json)) ||
+        REPEATED_BEFORE_LABEL in json.labels
       : comparison === null && done > 0 && !isOver;
   return hasRepeats ? { [REPEATED_BEFORE_LABEL]: 'true' } : {};
 }

@@ -1,13 +1,13 @@
 /**
  * Finds the sources of a local job that have changed since its rows were done, and records them before its tasks start.
  */
-import type { Environment } from '../../base/system/assigned-variables.ts';
-import type { Change } from '../../client/rerun/facts.ts';
-import type { RunJob } from '../model/previous.ts';
+
 import { join, relative, resolve } from 'node:path';
 import { must } from '../../base/assert.ts';
 import { orNull } from '../../base/failures/or-null.ts';
+import type { Environment } from '../../base/system/assigned-variables.ts';
 import { ownOutputTest } from '../../base/system/file-version.ts';
+import type { Change } from '../../client/rerun/facts.ts';
 import { ReadQueue } from '../../http/request/read-queue.ts';
 import { JobInput } from '../../http/results/job-input.ts';
 import type { StartedNode } from '../../node/start-node.ts';
@@ -15,6 +15,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunFolder } from '../folder/run-folder.ts';
 import { fileStats, watchForWrites } from '../folder/written-sources.ts';
 import type { Start } from '../model/backend.ts';
+import type { RunJob } from '../model/previous.ts';
 import type { SourceRecord } from '../model/sources.ts';
 import type { Work } from '../model/work.ts';
 import { withPathsOf } from '../upgrade/absolute-sources.ts';

@@ -10,7 +10,11 @@ import { type LocalRun, type NodeOpener, recordSources, sourceChanges } from './
 import { acceptScratch, lostScratchOf, restagedScratchOf } from './job-scratch.ts';
 
 /** @throws PolarisError FOLDER_UNUSABLE */
-export async function localChanges(run: LocalRun, previous: RunJob & { readonly isOwn: boolean }, withNode: NodeOpener): Promise<Change[]> {
+export async function localChanges(
+  run: LocalRun,
+  previous: RunJob & { readonly isOwn: boolean },
+  withNode: NodeOpener,
+): Promise<Change[]> {
   const { folder, environment } = run;
   const { json: job, isOver } = previous;
   const runId = previous.run ?? run.id;

@@ -2,7 +2,7 @@
  * Finds the files that the rows of a job name: in a text column, or through a word of the command line such as
  * `in/{row.id}.jpg`.
  */
-import type { Input } from '../model/input.ts';
+
 import { isAbsolute, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { DataType, type RecordBatch } from 'apache-arrow';
@@ -11,6 +11,7 @@ import type { Point } from '../../base/types.ts';
 import type { InputBatch } from '../../http/results/job-input.ts';
 import { isOfData, placeholdersIn } from '../../protocol/api/program-placeholders.ts';
 import { type FileStats, fileStats } from '../folder/written-sources.ts';
+import type { Input } from '../model/input.ts';
 import { pathReader } from './row-files.ts';
 
 /**

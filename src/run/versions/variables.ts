@@ -93,7 +93,9 @@ function variablesOf({ host, backend, work }: Command, job: JobJson | null): rea
     return named.includes(name) ? [{ name, text: lastingPart(value, environment), isKey }] : [];
   };
   return [...new Set([...named, ...Object.keys(environment)])]
-    .filter((name) => /^\w+$/.test(name) && !FREE.includes(name) && partOf(request.metadata, ['env', name]) === undefined)
+    .filter(
+      (name) => /^\w+$/.test(name) && !FREE.includes(name) && partOf(request.metadata, ['env', name]) === undefined,
+    )
     .flatMap(variableOf);
 }
 
