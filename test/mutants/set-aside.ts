@@ -67,7 +67,7 @@ const RULES: readonly Omit<Mutant, 'row'>[] = [
   {
     name: 'an overwritten file goes unnoticed',
     why: STALE,
-    edits: [{ file: 'src/run/replay-notes.ts', find: 'newer.length > 0', replace: 'false' }],
+    edits: [{ file: 'src/run/versions/answer-files.ts', find: 'record?.jobId === jobId', replace: 'false' }],
     catchers: [builtTest(RUNS, 'the last line says that a file of a replayed answer was overwritten')],
   },
   {

@@ -129,6 +129,8 @@ describe('a command beside earlier jobs', () => {
     const runs: Backend['runs'] = {
       has: async (key) => jobs.some(({ id }) => id === key),
       isRemoved: () => false,
+      mayRunAnew: () => false,
+      name: async () => {},
       lastJob: () => null,
       candidates: async () => jobs,
       stoppedAtCredentials: async () => false,

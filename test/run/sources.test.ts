@@ -1,4 +1,4 @@
-/** Which changes of scripts and of the files that rows name make a result stale. */
+/** Which changes of scripts and of the files that rows name keep a run from continuing. */
 
 import {
   appendFileSync,
@@ -19,7 +19,7 @@ import { describe, expect, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
 import { RunFolder } from '../../src/run/folder/run-folder.ts';
 import { dropWrittenSources } from '../../src/run/folder/written-sources.ts';
-import { compareSources, HASHED_SOURCE_BYTES_MAX } from '../../src/run/versions/compare-sources.ts';
+import { changedPaths, HASHED_SOURCE_BYTES_MAX, renewSources } from '../../src/run/versions/compare-sources.ts';
 import { findNamedFiles, ROWS_WITHOUT_FILE_MAX } from '../../src/run/versions/named-files.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { nightly } from '../support/tiers.ts';
@@ -28,7 +28,6 @@ import { polarisIn } from './in-process.ts';
 
 /** In seconds. No file of a test is as new. */
 const LATER = 2 ** 32;
-const SILENT = { stale: [], touched: [] };
 
 /** A run over the files `a` and `b`, without a node. */
 function recordedRun() {
@@ -40,8 +39,8 @@ function recordedRun() {
   for (const name of ['a', 'b']) writeFileSync(path(name), 'one');
   return {
     path,
-    /** Each letter of `done` and `left` is a row. */
-    async begin({ done = '', left = '', isAmend = false }) {
+    /** Returns the changed files of done rows, and accepts them. Each letter of `done` and `left` is a row. */
+    async begin({ done = '', left = '' }) {
       const [batch] = tableFromArrays({ line: [...done, ...left] }).batches;
       const rows = {
         ...{ start: 0, end: batch!.numRows, command: '', cwd: dir },
@@ -49,10 +48,10 @@ function recordedRun() {
         isDone: (point: number) => point < done.length,
       };
       const files = await findNamedFiles(rows, () => 0);
-      const present = { scripts: [], files, doneRows: done.length, isAmend, isRepair: left !== '' };
-      const { next, changes } = compareSources(folder.read('run', 'sources.json'), present, () => 0);
-      folder.write('run', 'sources.json', { jobId: 'job', ...next });
-      return { stale: changes.stale.map((one) => basename(one)), touched: changes.touched.map((one) => basename(one)) };
+      const record = folder.read('run', 'sources.json');
+      const changed = changedPaths(record?.files ?? []).map((one) => basename(one));
+      folder.write('run', 'sources.json', { jobId: 'job', ...renewSources(record, { scripts: [], files }, () => 0) });
+      return changed.filter((name) => done.includes(name));
     },
     end: () => dropWrittenSources(folder, 'run', Number.POSITIVE_INFINITY),
     /** Notices that the job was killed at this time. */
@@ -67,43 +66,17 @@ function recordedRun() {
   };
 }
 
-test('other content is stale until it is restored or accepted, and a later edit is stale again', async () => {
+test('other content is a change unless it is restored, and an accepted file can change again', async () => {
   const { begin, end, edit } = recordedRun();
   await begin({ left: 'ab' });
   end();
   edit('a', 'two');
   edit('b', 'two');
-  expect((await begin({ done: 'ab' })).stale).toEqual(['a', 'b']);
   edit('b', 'one');
-  expect(await begin({ done: 'ab' })).toEqual({ stale: ['a'], touched: [] });
-  expect(await begin({ done: 'ab', isAmend: true })).toEqual(SILENT);
-  expect(await begin({ done: 'ab' })).toEqual(SILENT);
+  expect(await begin({ done: 'ab' })).toEqual(['a']);
+  expect(await begin({ done: 'ab' })).toEqual([]);
   edit('a', 'one');
-  expect((await begin({ done: 'ab' })).stale).toEqual(['a']);
-});
-
-test('an edit is a repair only if no done row names the file', async () => {
-  const { begin, end, edit } = recordedRun();
-  await begin({ left: 'aab' });
-  end();
-  edit('a', 'two');
-  edit('b', 'two');
-  expect((await begin({ done: 'a', left: 'ab' })).stale).toEqual(['a']);
-});
-
-test('a restored file stays stale only if a row was done with its other content', async () => {
-  const { begin, end, edit } = recordedRun();
-  const runWith = async (text: string, rows: { done?: string; left?: string }) => {
-    edit('a', text);
-    const { stale } = await begin(rows);
-    end();
-    return stale;
-  };
-  await runWith('one', { left: 'aaa' });
-  expect(await runWith('two', { done: 'a', left: 'aa' })).toEqual(['a']);
-  expect(await runWith('one', { done: 'a', left: 'aa' })).toEqual([]);
-  expect(await runWith('two', { done: 'aa', left: 'a' })).toEqual(['a']);
-  expect(await runWith('one', { done: 'aaa' })).toEqual(['a']);
+  expect(await begin({ done: 'ab' })).toEqual(['a']);
 });
 
 test('files that the job has rewritten, removed or created never count', async () => {
@@ -113,9 +86,9 @@ test('files that the job has rewritten, removed or created never count', async (
   rmSync(path('b'));
   edit('c', 'created');
   end();
-  expect(await begin({ done: 'abc' })).toEqual(SILENT);
+  expect(await begin({ done: 'abc' })).toEqual([]);
   for (const name of 'abc') edit(name, 'edited later');
-  expect(await begin({ done: 'abc' })).toEqual(SILENT);
+  expect(await begin({ done: 'abc' })).toEqual([]);
 });
 
 test('the record keeps the file of a row that one input has left out', async () => {
@@ -123,28 +96,28 @@ test('the record keeps the file of a row that one input has left out', async () 
   await begin({ left: 'a' });
   end();
   edit('a', 'two');
-  expect(await begin({ left: 'b' })).toEqual(SILENT);
+  expect(await begin({ left: 'b' })).toEqual([]);
   end();
-  expect((await begin({ done: 'ab' })).stale).toEqual(['a']);
+  expect(await begin({ done: 'ab' })).toEqual(['a']);
 });
 
-test('a file that is too large to hash warns for a new time, and is stale with a new size', async () => {
+test('a file that is too large to hash has changed if it has a new size, and not if it has a new time', async () => {
   const { begin, end, path } = recordedRun();
   truncateSync(path('a'), HASHED_SOURCE_BYTES_MAX + 1);
   await begin({ left: 'a' });
   end();
   const before = statSync(path('a')).ctimeMs;
   while (statSync(path('a')).ctimeMs === before) utimesSync(path('a'), LATER, LATER);
-  expect(await begin({ done: 'a' })).toEqual({ stale: [], touched: ['a'] });
+  expect(await begin({ done: 'a' })).toEqual([]);
   truncateSync(path('a'), 1);
-  expect(await begin({ done: 'a' })).toEqual({ stale: ['a'], touched: [] });
+  expect(await begin({ done: 'a' })).toEqual(['a']);
 });
 
 test.for([
-  { other: 'an older file', seconds: 1, stale: ['a'] },
-  { other: 'a newer file', seconds: LATER, stale: [], touched: ['a'] },
-  { other: 'a copy with its time', seconds: 2, stale: [] },
-])('$other in place of one that is too large to hash makes $stale stale', async ({ seconds, stale, touched = [] }) => {
+  { other: 'an older file', seconds: 1, changed: ['a'] },
+  { other: 'a newer file', seconds: LATER, changed: [] },
+  { other: 'a copy with its time', seconds: 2, changed: [] },
+])('$other in place of one that is too large to hash changes $changed', async ({ seconds, changed }) => {
   const { begin, end, path } = recordedRun();
   for (const name of ['a', 'b']) truncateSync(path(name), HASHED_SOURCE_BYTES_MAX + 1);
   utimesSync(path('a'), 2, 2);
@@ -152,7 +125,7 @@ test.for([
   end();
   utimesSync(path('b'), seconds, seconds);
   renameSync(path('b'), path('a'));
-  expect(await begin({ done: 'a' })).toEqual({ stale, touched });
+  expect(await begin({ done: 'a' })).toEqual(changed);
 });
 
 test('a recorded digest decides even beyond the bound of one command', async () => {
@@ -168,10 +141,10 @@ test('a recorded digest decides even beyond the bound of one command', async () 
   await begin({ done: 'a', left: 'b' });
   end();
   for (const name of 'ab') create(name, 'two');
-  expect((await begin({ done: 'ab' })).stale).toEqual(['a', 'b']);
+  expect(await begin({ done: 'ab' })).toEqual(['a', 'b']);
 });
 
-test('a file in a folder that was moved there after a kill is stale', async () => {
+test('a file in a folder that was moved there after a kill has changed', async () => {
   const { begin, recover, path, edit } = recordedRun();
   for (const name of ['d', 'e']) mkdirSync(path(name));
   writeFileSync(path('d/a'), 'one');
@@ -183,10 +156,10 @@ test('a file in a folder that was moved there after a kill is stale', async () =
   renameSync(path('d'), path('old'));
   renameSync(path('e'), path('d'));
   recover(Date.now() + 1);
-  expect((await begin({ done: 'a' })).stale).toEqual(['a']);
+  expect(await begin({ done: 'a' })).toEqual(['a']);
 });
 
-test('a file that a killed job has written is not stale in a copy of its folder', async () => {
+test('a file that a killed job has written is no change in a copy of its folder', async () => {
   const { begin, recover, path, edit, record } = recordedRun();
   await begin({ left: 'ab' });
   edit('a', 'two');
@@ -196,7 +169,7 @@ test('a file that a killed job has written is not stale in a copy of its folder'
     while (statSync(file).ctimeMs <= killedAtMs) chmodSync(file, 0o600);
   edit('b', 'two');
   recover(killedAtMs);
-  expect((await begin({ done: 'ab' })).stale).toEqual(['b']);
+  expect(await begin({ done: 'ab' })).toEqual(['b']);
 });
 
 test('the search finds a path in a word of the command, and soon leaves rows that name no files', async () => {
@@ -214,45 +187,64 @@ test('the search finds a path in a word of the command, and soon leaves rows tha
 });
 
 describe('polaris run', { tags: 'process' }, () => {
+  const refusalFor = (why: string) => ({
+    exit: 1,
+    stdout: '',
+    stderr: expect.stringMatching(new RegExp(`: ${why}.*nothing ran.*--amend.*--again`)),
+  });
   const runIn = (dir: string, words: readonly string[], stdin = '') =>
     polarisIn(dir, ['run', '-j', '1', ...words], { stdin });
   const start = (dir: string, words: readonly string[], stdin = '') =>
     new Call(dir, [process.execPath, PROGRAM, 'run', '-j', '1', ...words], { stdin });
 
-  test('a script over a range may be repaired, and an edit after the end is stale until --amend', async () => {
+  test('an edited script over a range runs no further point until --amend', async () => {
     const dir = testDirectory();
     const run = (...flags: string[]) => runIn(dir, [...flags, '--start', '0', '--end', '2', '--', './work', '{point}']);
     writeScript(dir, 'work', 'test $1 = 0 && echo first');
     await run();
     writeScript(dir, 'work', 'echo second');
-    expect(await run()).toMatchObject({ exit: 0, stderr: expect.stringContaining('work has changed') });
-    writeScript(dir, 'work', 'echo third');
-    const stale = await run();
-    expect(stale).toMatchObject({ exit: 3, stdout: 'first\nsecond\n' });
-    expect(lastLine(stale.stderr)).toMatch(/^Not verified: work has changed.*--amend.*--again/);
-    expect((await run('--amend')).exit).toBe(0);
-    expect(await run()).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('changed') });
+    expect(await run()).toMatchObject(refusalFor('work has changed'));
+    const amended = await run('--amend');
+    expect(amended).toMatchObject({ exit: 0, stdout: 'first\nsecond\n' });
+    expect(lastLine(amended.stderr)).toContain('--amend kept the rows from before a change of work');
   });
 
-  test(
-    'an edit of another file of the command line is stale until --amend, even if it repairs a row',
-    nightly(),
-    async () => {
-      const dir = testDirectory();
-      const run = (...flags: string[]) =>
-        runIn(dir, [...flags, '--option', 'maxAttempts=1', '--', 'grep', '{}', 'c'], 'a\nb\n');
-      writeFileSync(join(dir, 'c'), 'a old\n');
-      expect(await run()).toMatchObject({ exit: 3, stdout: 'a old\n' });
-      for (const content of ['a new\nb new\n', 'a new\nb new\n', 'a old\n']) {
-        writeFileSync(join(dir, 'c'), content);
-        const stale = await run();
-        expect(stale).toMatchObject({ exit: 3, stdout: 'a old\nb new\n' });
-        expect(lastLine(stale.stderr)).toMatch(/^Not verified: c has changed.*--amend.*--again/);
-      }
-      expect((await run('--amend')).exit).toBe(0);
-      expect(await run()).toMatchObject({ exit: 0, stderr: expect.not.stringContaining('changed') });
-    },
-  );
+  test('an edit of another file of the command line is refused until it is undone', async () => {
+    const dir = testDirectory();
+    const run = () => runIn(dir, ['--', 'grep', '{}', 'c'], 'a\nb\n');
+    writeFileSync(join(dir, 'c'), 'a old\n');
+    expect(await run()).toMatchObject({ exit: 3, stdout: 'a old\n' });
+    writeFileSync(join(dir, 'c'), 'a new\nb new\n');
+    expect(await run()).toMatchObject(refusalFor('c has changed'));
+    writeFileSync(join(dir, 'c'), 'a old\n');
+    expect(await run()).toMatchObject({ exit: 3, stdout: 'a old\n' });
+  });
+
+  test('the file of a failed row may be repaired, and that of a done row may not', async () => {
+    const dir = testDirectory();
+    const run = (rows: string) => runIn(dir, ['--', 'grep', 'good', '{}'], rows);
+    const write = (files: object) => {
+      for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), `${text}\n`);
+    };
+    write({ a: 'good', b: 'bad', c: 'bad' });
+    await run('a\nb\nc\n');
+    write({ a: 'good again', b: 'good now' });
+    expect(await run('a\nb\nc\n')).toMatchObject(refusalFor('a, which a done row names, has changed'));
+    expect(await run('a\nb\n')).toMatchObject(refusalFor('a, which a done row names, has changed'));
+    write({ a: 'good' });
+    expect(await run('a\nb\n')).toMatchObject({ exit: 0, stdout: 'good\ngood now\n' });
+  });
+
+  test('a script that is edited while its job runs is not verified, and then runs anew', async () => {
+    const dir = testDirectory();
+    const run = () => runIn(dir, ['--', 'sh', 'work', '{}'], 'a\nb\n');
+    writeFileSync(join(dir, 'next'), 'echo new');
+    writeFileSync(join(dir, 'work'), 'mv next work; echo old');
+    const mixed = await run();
+    expect(mixed).toMatchObject({ exit: 3, stdout: 'old\nnew\n' });
+    expect(lastLine(mixed.stderr)).toMatch(/^Not verified: the program was edited while the job ran.*--amend.*--again/);
+    expect(await run()).toMatchObject({ exit: 0, stdout: 'new\nnew\n' });
+  });
 
   test('--reuse compares a file of the command line by its content', async () => {
     const dir = testDirectory();
@@ -268,7 +260,7 @@ describe('polaris run', { tags: 'process' }, () => {
     expect((await run('a\nb\nc\n')).stdout).toBe('a2\nb2\nc2\n');
   });
 
-  test('a file that all rows write is not stale after a kill, and one that they read is', async () => {
+  test('a file that all rows write is no change after a kill, and one that they read is', async () => {
     const dir = testDirectory();
     for (const name of ['read', 'written', 'hold']) writeFileSync(join(dir, name), 'one');
     writeScript(dir, 'work', 'echo $1 >> $3; if test $1 = held && test -e hold; then sleep 60; fi; echo $1');
@@ -282,12 +274,11 @@ describe('polaris run', { tags: 'process' }, () => {
       while (statSync(file).ctimeMs <= killedAtMs + 1) appendFileSync(file, 'more');
     }
     rmSync(join(dir, 'hold'));
-    const { exit, stderr } = await runIn(dir, words, 'first\nheld\n');
-    expect([exit, lastLine(stderr)]).toEqual([3, expect.stringMatching(/^Not verified: read has changed/)]);
+    expect(await runIn(dir, words, 'first\nheld\n')).toMatchObject(refusalFor('read has changed'));
   });
 
   test(
-    'rows that are reused from a killed job are stale for a later edit, and not for what that job wrote',
+    'rows that are reused from a killed job are refused for a later edit, and not for what that job wrote',
     nightly(),
     async () => {
       const dir = testDirectory();
@@ -299,8 +290,8 @@ describe('polaris run', { tags: 'process' }, () => {
       await killed.signalGroup('SIGKILL');
       const killedAtMs = Date.now();
       while (statSync(join(dir, 'read')).ctimeMs <= killedAtMs + 1) writeFileSync(join(dir, 'read'), 'two');
-      const { exit, stderr } = await runIn(dir, words, 'read\nwritten\nrepaired\n');
-      expect([exit, lastLine(stderr)]).toEqual([3, expect.stringMatching(/^Not verified: read has changed/)]);
+      const repaired = await runIn(dir, words, 'read\nwritten\nrepaired\n');
+      expect(repaired).toMatchObject(refusalFor('read, which a done row names, has changed'));
       expect(readFileSync(join(dir, 'written'), 'utf8')).toBe('onemore\n');
     },
   );

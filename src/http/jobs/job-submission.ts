@@ -23,6 +23,7 @@ import type { JobId } from '../../base/types.ts';
 import { UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { runNameKey } from '../../protocol/api/named-run.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import type { Role } from '../../state/access/token.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
 import { editionOf } from '../../state/model/edition.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
@@ -43,7 +44,7 @@ import {
   type ReuseFields,
   type Submission,
 } from '../request/request-schema.ts';
-import { requesterOf, tokenOf } from '../request/requester.ts';
+import { requesterOf } from '../request/requester.ts';
 import { checkUnderstood, rulesOf, workerProtocolOf } from './bundled/bundled-rules.ts';
 import { hasDefaults, newEdition, workerProtocolOfEdition } from './job-edition.ts';
 import { resolvePoints, startsLater } from './job-plan.ts';
@@ -59,11 +60,12 @@ const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 
 /** @throws PolarisError for everything that is wrong regardless of the cluster's state; NOT_UNDERSTOOD */
 export function readSubmission(
-  { context, request }: { readonly context: HttpContext; readonly request: FastifyRequest },
+  context: HttpContext,
   body: unknown,
   idempotencyKey: unknown,
+  role?: Role,
 ): CheckedSubmission {
-  const submission = withRemovableLabels(request, parseSubmission(body));
+  const submission = withRemovableLabels(parseSubmission(body), role);
   const id = chooseId(context, submission.id, idempotencyKey);
   const { points, reuse, files, loose, rerunAt, named } = submission;
   const reusing = withoutNulls({ reuse, files, loose, rerunAt, named });
@@ -76,8 +78,7 @@ export function readSubmission(
 }
 
 /** Drops the label of an unread result if the token could not remove it, since the run would then never be over. */
-function withRemovableLabels(request: FastifyRequest, submission: Submission): Submission {
-  const role = tokenOf(request)?.role;
+function withRemovableLabels(submission: Submission, role: Role | undefined): Submission {
   if (role === undefined || mayUse(role, 'operate')) return submission;
   const { [UNREAD_LABEL]: _, ...labels } = submission.annotations.labels;
   return { ...submission, annotations: { ...submission.annotations, labels } };

@@ -32,7 +32,7 @@ export const MANY_JOBS_ROUTES: readonly Route<HttpContext>[] = [
     answer: { 200: json(objectOf({ results: listOf(ref('SubmitResultJson')) })) },
     errors: ['BAD_RANGE', 'BAD_OPTION', 'TOO_MANY_JOBS'],
     async handle({ body: jobs, ...call }) {
-      const submissions = jobs.map((job, at) => checked(call, job, at));
+      const submissions = jobs.map((job, at) => checked(call.context, job, at));
       const body = { jobs: submissions.map((one) => one.body) };
       return onLeader(call, { write: true, body }, async () => {
         const results = await Promise.all(submissions.map((one) => submitOne(call.context, call.request, one)));
@@ -43,9 +43,9 @@ export const MANY_JOBS_ROUTES: readonly Route<HttpContext>[] = [
 ];
 
 /** @throws PolarisError that names the job's index in the request */
-function checked(call: Parameters<typeof readSubmission>[0], job: unknown, at: number): CheckedSubmission {
+function checked(context: HttpContext, job: unknown, at: number): CheckedSubmission {
   try {
-    const submission = readSubmission(call, job, undefined);
+    const submission = readSubmission(context, job, undefined);
     if (submission.reuse !== undefined)
       throw new PolarisError('BAD_REQUEST', 'a job that reuses rows is submitted alone');
     if (submission.named !== undefined)

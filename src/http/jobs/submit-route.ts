@@ -20,6 +20,7 @@ import { answerOfLeader, type ForwardOptions, type JsonAnswer, onLeader } from '
 import { goneWith, type LongPollLimiter } from '../request/long-poll-limiter.ts';
 import { readTable } from '../request/node-calls.ts';
 import { type CheckedSubmission, parseSubmission, submissionSchema } from '../request/request-schema.ts';
+import { tokenOf } from '../request/requester.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { type CheckedCall, checkedRoute, type Route } from '../route/route.ts';
 import { isKnown, needsPlan, startsLater, withPlan } from './job-plan.ts';
@@ -68,7 +69,7 @@ export function describeSubmission(): Schema {
 async function handle(submit: Submit): Promise<FastifyReply> {
   const { context, request, reply } = submit;
   const { waitMs } = submit.query;
-  const read = readSubmission(submit, request.body, request.headers['idempotency-key']);
+  const read = readSubmission(context, request.body, request.headers['idempotency-key'], tokenOf(request)?.role);
   if (waitMs !== undefined) return submitAndWait(submit, read, waitMs);
   const send = ({ status, body }: JsonAnswer<JobJson>): FastifyReply => {
     if (status === 201) reply.code(201).header('location', `/v1/jobs/${read.id}`);
