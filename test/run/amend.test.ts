@@ -63,8 +63,9 @@ test.each(casesOfTier(['cluster', 'folder'] as const))(
     expect([amended.exit, idIn(amended), accepted.at(-1)]).toEqual([0, idIn(failed), expect.stringContaining('right')]);
     expect(lastLine(amended.stderr)).toMatch(/^Verified: 4 of 4.* body from ([0-9a-f]{6}) to (?!\1)[0-9a-f]{6}/);
     for (const body of ['body.text=right', 'body.text=wrong']) {
-      expect(lastLine((await post('', body)).stderr)).toMatch(/^Verified: .*nothing ran now.* \d{4}-\d\d-\d\d.*\(job /);
+      expect((await post('', body)).stderr).toMatch(/has finished this work.*--again.*--run-name/);
     }
+    expect(await post('', 'body.text=right', '--run-name', 'posts')).toMatchObject({ exit: 0 });
     expect(ids()).toBe('1234');
   },
 );
@@ -249,10 +250,26 @@ describe('a backfill', needs('postgres'), () => {
     expect((await call(cluster, 'second', '5')).stderr).toMatch(/in statement; nothing ran.*--amend/);
     const amended = await call(cluster, 'second', '5', '--amend');
     expect(lastLine(amended.stderr)).toMatch(/^Verified: .*; changed on the way: statement from \w{6} to \w{6} \(job/);
-    const repeated = [await call(cluster, 'third', '5'), await call(folder, 'fourth', '5', '--amend')];
+    expect((await call(cluster, 'third', '5')).stderr).toMatch(/has finished this work.*--again.*--run-name/);
+    const repeated = [
+      await call(cluster, 'third', '5', '--run-name', 'a'),
+      await call(folder, 'fourth', '5', '--amend'),
+    ];
     expect(repeated.map((ended) => [ended.exit, idIn(ended)])).toEqual([0, 0].map((exit) => [exit, idIn(failed)]));
     expect((await call(cluster, 'second', '7', '--amend')).stderr).toMatch(/no unfinished job/);
     expect(await valuesOf('a')).toBe('1,1,5');
+  });
+
+  test('is refused once it has finished, even in a new folder, and one new name skips it', async () => {
+    await create('named');
+    const call = async (...flags: readonly string[]) =>
+      (await setUp('folder')).polaris('run', 'sql', ...wordsOf(fieldsOf('named', 'first', '1')), ...flags);
+    expect((await call()).exit).toBe(0);
+    expect(await call()).toMatchObject({ exit: 1, stderr: expect.stringMatching(/finished this work.*--run-name/) });
+    for (const _ of [1, 2]) expect(await call('--run-name', 'monday')).toMatchObject({ exit: 0 });
+    expect(await valuesOf('named')).toBe('1,1,1');
+    expect(await call('--run-name', 'tuesday')).toMatchObject({ exit: 0 });
+    expect(await valuesOf('named')).toBe('2,2,2');
   });
 
   test('takes a repaired transform and smaller chunks, and a time-out from job set', nightly(), async () => {

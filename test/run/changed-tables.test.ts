@@ -44,12 +44,13 @@ test('a job whose table has changed is kept only with --amend, and gives way onc
   expect(await run(dir)).toMatchObject(refused(/"rates" has changed.*--again/s));
   const amended = await run(dir, '--amend');
   expect(amended).toMatchObject(printed('old', 'use the old'));
-  expect(amended.stderr).toMatch(/Verified: .*predate a change of the table "rates".*\n$/);
-  expect(await run(dir)).toMatchObject(printed('new', '"rates" has changed since job'));
-  expect(await run(dir)).toMatchObject(printed('new', 'NOTHING RAN'));
+  expect(amended.stderr).toMatch(/Verified: .*kept the rows from before a change of the table "rates".*\n$/);
+  expect(await run(dir)).toMatchObject(printed('new', 'Started'));
+  const named = ['--run-name', 'rates'];
+  expect(await run(dir, ...named)).toMatchObject(printed('new', 'NOTHING RAN'));
   rmSync(file);
-  expect(await run(dir)).toMatchObject(refused(/cannot be compared.*ENOENT/s));
-  expect(await run(dir, '--amend')).toMatchObject(printed('new', 'cannot be compared'));
+  expect(await run(dir, ...named)).toMatchObject(refused(/cannot be compared.*ENOENT/s));
+  expect(await run(dir, ...named, '--amend')).toMatchObject(printed('new', 'cannot be compared'));
 });
 
 test('--amend takes new code only if it makes the same tables', nightly(), async () => {

@@ -41,16 +41,25 @@ function program(before = '') {
 const ALL = '<a>\n<b>\n<c>\n';
 const idIn = ({ stderr }: Ran): string => /\(job (\S+)\)$/.exec(lastLine(stderr))?.[1] ?? stderr;
 
-test('a failed row leaves the others printed, and only it runs again after the script was repaired', async () => {
+test('a failed row leaves the others printed, and only it runs again after a repair of the script and --amend', async () => {
   const work = program('test $1 != b || { echo no mailbox >&2; exit 1; }');
   const failed = await work.run();
   expect(failed).toMatchObject({ exit: 3, stdout: '<a>\n<c>\n', stderr: expect.stringContaining('no mailbox') });
   expect(lastLine(failed.stderr)).toMatch(/^Incomplete: 2 of 3 points done, 1 failed/);
   work.write('');
-  const repaired = await work.run(['-j', '3', '--option', 'taskTimeoutMs=9000', '--option', 'maxAttempts=5']);
+  expect(await work.run()).toMatchObject({ exit: 1, stderr: expect.stringMatching(/work has changed.*--amend/) });
+  const repaired = await work.run([
+    '--amend',
+    '-j',
+    '3',
+    '--option',
+    'taskTimeoutMs=9000',
+    '--option',
+    'maxAttempts=5',
+  ]);
   expect(repaired).toMatchObject({ exit: 0, stdout: ALL });
   expect([work.calls(), idIn(repaired)]).toEqual(['abbc', idIn(failed)]);
-  expect(lastLine(repaired.stderr)).toContain('the program was edited on the way');
+  expect(lastLine(repaired.stderr)).toContain('--amend kept the rows from before a change of');
   const { controls, options } = await clientOf().show(idIn(failed));
   expect([controls.parallel, options.taskTimeoutMs, options.maxAttempts]).toEqual([3, 9_000, 5]);
 });
@@ -75,13 +84,14 @@ test('-j runs more programs for ranges than there are slots', async () => {
   expect([ran.exit, work.calls()]).toEqual([0, '012345678']);
 });
 
-test('a finished command runs nothing until --again, whose job is then the one that it prints', async () => {
+test('with --reuse, a finished command runs nothing until --again, whose job is then the one that it prints', async () => {
   const work = program();
   const first = await work.run();
-  expect(await work.run()).toMatchObject({ exit: 0, stdout: ALL, stderr: expect.stringMatching(/^NOTHING RAN/) });
+  const kept = await work.run(['--reuse']);
+  expect(kept).toMatchObject({ exit: 0, stdout: ALL, stderr: expect.stringMatching(/^NOTHING RAN/) });
   work.write('echo new');
   const again = await work.run(['--again']);
-  const stored = await work.run();
+  const stored = await work.run(['--reuse']);
   expect([stored.stdout, work.calls()]).toEqual(['new\n<a>\nnew\n<b>\nnew\n<c>\n', 'aabbcc']);
   expect(idIn(stored)).toBe(idIn(again));
   expect(idIn(again)).not.toBe(idIn(first));
@@ -124,10 +134,10 @@ test('uncertain points are not repeated, and are no success', async () => {
   }
 });
 
-test('a finished at-most-once run warns of --again', async () => {
+test('a finished at-most-once run is refused, even if the command leaves out the delivery', async () => {
   const work = program();
   await work.run(['--delivery', 'at-most-once']);
-  expect((await work.run()).stderr).toMatch(/^NOTHING RAN: .*--again would repeat all of its effects\.$/m);
+  expect((await work.run()).stderr).toMatch(/would repeat its effects; nothing ran.*--again.*--run-name/);
 });
 
 test('neither Ctrl-C nor the same command lets a job start before the one that it follows', async () => {
@@ -172,9 +182,9 @@ test('a dry run runs nothing, and does not count as the run', async () => {
   expect([work.calls(), (await work.run()).stdout]).toEqual(['', ALL]);
 });
 
-test('a command whose last job a user has deleted needs --again, and prints no older result', async () => {
+test('a command that keeps answers and whose last job a user has deleted needs --again, and prints no older result', async () => {
   const REFUSED = { exit: 1, stdout: '', stderr: expect.stringMatching(/its last job was deleted.*--again/s) };
-  for (const flags of [[], ['--run-name', 'deleted']]) {
+  for (const flags of [['--reuse'], ['--run-name', 'deleted']]) {
     const work = program();
     const first = idIn(await work.run(flags));
     const again = async () => idIn(await work.run([...flags, '--again']));
@@ -188,7 +198,7 @@ test('a command whose last job a user has deleted needs --again, and prints no o
   }
   const fresh = program();
   await clientOf().deleteJob(idIn(await fresh.run(['--again'])));
-  expect([await fresh.run(), fresh.calls()]).toMatchObject([REFUSED, 'abc']);
+  expect([await fresh.run(['--reuse']), fresh.calls()]).toMatchObject([REFUSED, 'abc']);
 });
 
 test('--reuse is refused for a new input once the job with the rows was deleted', nightly(), async () => {
@@ -234,16 +244,15 @@ test('a done job without rows does not say that its result may still come', asyn
   expect([problem.includes('NO_RESULT'), problem.includes('yet')]).toEqual([true, false]);
 });
 
-test('a command whose job was deleted says so, and does not run again', async () => {
-  const work = program();
-  const id = idIn(await work.run());
+test('a command whose job was evicted runs anew, unless it has effects', async () => {
+  const [work, mail] = [program(), program()];
+  const once = ['--delivery', 'at-most-once'];
+  const ids = [idIn(await work.run()), idIn(await work.run()), idIn(await mail.run(once))];
   await work.run([], { lines: 'x\n' });
   await clientOf().setLimits({ finishedJobs: 1 });
-  await expect.poll(async () => (await clientOf().show(id)).deleted).toBe(true);
-  expect(await work.run()).toMatchObject({
-    exit: 1,
-    stdout: '',
-    stderr: expect.stringMatching(/has run before.*--again/),
-  });
-  expect([work.calls(), (await work.run(['--again'])).stdout]).toEqual(['abcx', ALL]);
+  for (const id of ids) await expect.poll(async () => (await clientOf().show(id)).deleted).toBe(true);
+  expect(await mail.run(once)).toMatchObject({ exit: 1, stderr: expect.stringMatching(/has run before.*--again/) });
+  const anew = await work.run();
+  expect([anew.stdout, work.calls(), mail.calls()]).toEqual([ALL, 'aaabbbcccx', 'abc']);
+  expect(ids).not.toContain(idIn(anew));
 });

@@ -299,7 +299,7 @@ test('POLARIS_RUNS_DIR has the runs, which are neither input nor code', async ()
   const first = await new Call(join(dir, 'work'), words).ended;
   const second = await new Call(join(dir, 'work'), words).ended;
   expect([first.exit, first.stdout, second.stdout]).toEqual([0, '.\n./a\n', '.\n./a\n']);
-  expect(second.stderr).toMatch(/state\/ has the state of the runs.*NOTHING RAN/s);
+  expect(second.stderr).toMatch(/state\/ has the state of the runs.*unchanged, so nothing was sent/s);
   expect(existsSync(join(dir, 'work/.polaris'))).toBe(false);
   expect(readdirSync(join(dir, 'work/state'))).toEqual(['runs']);
 });

@@ -47,8 +47,7 @@ test.each(casesOfTier(['', ' --reuse', ' --run-name bank']))(
     const { exit, stdout, stderr } = await book('-2,50', '-3,50');
     expect([exit, typesIn(stdout)]).toEqual([0, ['string', 'string']]);
     expect(stderr).toMatch(/warning: the done rows got amount as text.*--types/);
-    const stored = await book('-2,50', '-3,50');
-    expect([stored.stdout, lastLine(stored.stderr)]).toEqual([stdout, expect.stringContaining('got amount as text')]);
+    expect(lastLine(stderr)).toContain('got amount as text');
   },
 );
 
@@ -100,13 +99,9 @@ test('the empty lines of a list behind :::: are counted and kept in the same way
   expect((await run('--empty-lines -- echo :::: list')).stdout).toBe('one\n\ntwo\n');
 });
 
-test('other --types are not called a changed input, and a warning names the ambiguous amount', nightly(), async () => {
+test('a warning names the ambiguous amount', nightly(), async () => {
   const { write, run } = folder();
   write('book.mjs', BOOK);
-  write('bank.csv', bank('2,50', '3,50'));
-  await run('./book.mjs --input bank.csv');
-  const { stderr } = await run('./book.mjs --input bank.csv --types amount:utf8');
-  expect([stderr.includes('or is read with other options'), stderr.includes('--reuse')]).toEqual([true, false]);
   write('bank.csv', bank('2,50', '3,50', '1.200'));
   expect((await run('./book.mjs --input bank.csv')).stderr).toContain('has "1.200" in line 4');
 });
@@ -145,69 +140,47 @@ test.each(
   expect([exit, stdout, lastLine(stderr).includes('1 reused')]).toEqual([0, result, word === 'old']);
 });
 
-test('the last line names the code whose change --amend has accepted', async () => {
+test('a name asks once about changed files, and the last line names what --amend has accepted', async () => {
   const { write, run } = folder();
-  write('rows.csv', 'n\n1\n');
-  write('f.mjs', 'export default (row) => row.n * 2;');
-  await run('./f.mjs --input rows.csv');
-  expect(lastLine((await run('./f.mjs --input rows.csv --amend')).stderr)).not.toContain('predate');
-  write('f.mjs', 'export default (row) => row.n * 10;');
-  const { exit, stdout, stderr } = await run('./f.mjs --input rows.csv --amend');
-  expect([exit, stdout]).toEqual([0, 'n,result\n1,2\n']);
-  expect(lastLine(stderr)).toContain('done rows may predate a change of the code (');
-  write('f.mjs', 'export default (row) => row.n * 2;');
-  expect(lastLine((await run('./f.mjs --input rows.csv')).stderr)).not.toContain('predate');
-});
-
-test('the last line names accepted files for as long as it prints their answers', async () => {
-  const { write, run } = folder();
-  const note = /^Verified: .*; done rows may predate a change of model, photo \(/;
-  const lastOf = async (flags: string) => lastLine((await run(`./f.mjs --input rows.txt${flags}`)).stderr);
+  const lastOf = async (flags: string) => lastLine((await run(`./f.mjs --input rows.txt --run-name n${flags}`)).stderr);
   write('f.mjs', "import fs from 'node:fs'; export default () => fs.readFileSync('model', 'utf8');");
   write('rows.txt', 'photo\n');
   for (const name of ['model', 'photo']) write(name, 'one');
   await lastOf('');
   for (const name of ['model', 'photo']) write(name, 'other');
-  expect(await lastOf(' --amend')).toMatch(note);
-  expect(await lastOf('')).toMatch(note);
-  write('rows.txt', 'photo\nmore\n');
-  expect(await lastOf(' --reuse')).toMatch(note);
+  expect(await lastOf('')).toMatch(/has changed.*nothing ran.*--amend.*--again/);
+  expect(await lastOf(' --amend')).toMatch(
+    /^Verified: .*; --amend kept the rows from before a change of model, photo \(/,
+  );
+  expect(await lastOf('')).toMatch(/^Verified(?!.*change)/);
 });
 
 test('the last line names the field that a finished named range has accepted', async () => {
   const { run } = folder();
   await run('--run-name n --start 0 --end 1 -- echo one');
   const { stderr } = await run('--run-name n --start 0 --end 1 --amend -- echo two');
-  expect(lastLine(stderr)).toMatch(/^Verified: .*predate a change of command/);
+  expect(lastLine(stderr)).toMatch(/^Verified: .*before a change of command/);
 });
 
-test('the last line names a variable of the command that had another value for some rows', async () => {
+test('another value of a variable that the command names is refused until --amend', async () => {
+  const { run } = folder();
+  const call = (MODEL: string, flags = '') =>
+    run(`${flags}-- test\t{}$MODEL\t!=\tbsmall&&echo\t$MODEL\t{} ::: a b`, { env: { MODEL } });
+  expect((await call('small')).exit).toBe(3);
+  expect((await call('large')).stderr).toMatch(/another value of \$MODEL.*nothing ran.*--amend.*--again/);
+  expect(await call('large', '--amend ')).toMatchObject({ exit: 0, stdout: 'small a\nlarge b\n' });
+});
+
+test('a requeued job continues with a renewed token and another id, even within a longer value', async () => {
   const { shell } = folder();
-  const call = (MODEL: string) => shell('test {}$MODEL != bsmall && echo $MODEL $SIZE {}', { MODEL, SIZE: '1' });
-  expect(lastLine((await call('small')).stderr)).toMatch(/^Incomplete(?!.*MODEL)/);
-  for (const model of ['large', 'small']) {
-    const { exit, stdout, stderr } = await call(model);
-    expect([exit, stdout]).toEqual([0, 'small 1 a\nlarge 1 b\n']);
-    expect(lastLine(stderr)).toContain('done rows had another value of $MODEL (job');
-  }
+  const script = 'echo $SLURM_JOB_ID $LOG >&2; test {}$API_TOKEN != btoken-of-job-4839';
+  const call = (id: string) =>
+    shell(script, { API_TOKEN: `token-of-job-${id}`, SLURM_JOB_ID: id, LOG: `job-${id}.log` });
+  expect((await call('4839')).exit).toBe(3);
+  expect(await call('5940')).toMatchObject({ exit: 0, stderr: expect.stringContaining('Continuing') });
 });
 
-test(
-  'the last line names a renewed token, and the id of a job only if the answers have that id',
-  nightly(),
-  async () => {
-    const { shell } = folder();
-    const script = 'echo $SLURM_JOB_ID >&2; test {}$API_TOKEN != btoken-of-job-4839 && echo $LSB_JOBID';
-    const call = async (id: string) => {
-      const env = { API_TOKEN: `token-of-job-${id}`, SLURM_JOB_ID: `${id}20175`, LSB_JOBID: `${id}31286` };
-      return lastLine((await shell(script, env)).stderr);
-    };
-    await call('4839');
-    expect(await call('5940')).toMatch(/done rows had another value of \$API_TOKEN, \$LSB_JOBID(?!,)/);
-  },
-);
-
-test('the last line of an incomplete job names a file beside which its project was moved', async () => {
+test('an unfinished run is refused if its project was moved beside another file', async () => {
   const top = testDirectory();
   for (const [year, rate] of Object.entries({ second: '3', first: '2' })) {
     mkdirSync(join(top, year));
@@ -217,20 +190,20 @@ test('the last line of an incomplete job names a file beside which its project w
   mkdirSync(join(top, 'first/code'));
   expect((await polarisIn(join(top, 'first/code'), words)).stdout).toBe('2');
   renameSync(join(top, 'first/code'), join(top, 'second/code'));
-  expect(lastLine((await polarisIn(join(top, 'second/code'), words)).stderr)).toMatch(/^Incomplete.* \.\.\/rate/);
+  expect(lastLine((await polarisIn(join(top, 'second/code'), words)).stderr)).toMatch(/\.\.\/rate has changed/);
 });
 
-test('the last line names a key of the environment that has gone from test to live, and no renewed one', async () => {
+test('a key of the environment that has gone from test to live is refused, and no renewed one', async () => {
   const { write, run } = folder();
   write('charge.sh', 'test $1 != "$BAD"');
   const call = async (key: string, BAD = '') =>
     lastLine((await run('-- sh charge.sh {} ::: a b', { env: { BAD, STRIPE: `sk_${key.padEnd(24, '1')}` } })).stderr);
   await call('test_a', 'b');
-  expect(await call('test_b')).not.toContain('STRIPE');
-  expect(await call('live_c')).toContain('another value of $STRIPE');
+  expect(await call('test_b', 'b')).toMatch(/^Incomplete/);
+  expect(await call('live_c')).toMatch(/another value of \$STRIPE.*nothing ran/);
 });
 
-test('the last line names a scratch folder that a requeued job has found empty', async () => {
+test('a requeued job is refused if its scratch folder has lost the data of done rows', async () => {
   const { write, run } = folder();
   write('case.sh', 'test $1 != "$BAD" && echo $1 > "$TMPDIR/$1"');
   const TMPDIR = join(testDirectory(), 'pbs.51[3].server');
@@ -242,10 +215,10 @@ test('the last line names a scratch folder that a requeued job has found empty',
     );
   };
   expect(await call('b')).not.toContain('TMPDIR');
-  expect(await call()).toContain('files that done rows have left in $TMPDIR are gone');
+  expect(await call()).toMatch(/what done rows wrote to \$TMPDIR is gone.*--amend.*--again/);
 });
 
-test('the last line names a scratch folder into which a requeued job has copied other input', nightly(), async () => {
+test('a requeued job is refused if it has copied other input into its scratch folder', nightly(), async () => {
   const { write, run } = folder();
   write('case.sh', 'test $1 != "$BAD" && cat "$TMPDIR/rate"');
   const call = async (rate: string, BAD = '') => {
@@ -255,22 +228,19 @@ test('the last line names a scratch folder into which a requeued job has copied 
   };
   await call('2', 'b');
   expect(await call('2', 'b')).not.toContain('input');
-  expect(await call('3')).toContain('done rows had other input in $TMPDIR');
+  expect(await call('3')).toMatch(/the input in \$TMPDIR has changed.*--amend.*--again/);
 });
 
-test('the last line names a changed scratch folder only if a script leaves files there', nightly(), async () => {
+test('a requeued job continues if its scratch folder has lost only the litter of a tool', nightly(), async () => {
   const { write, run } = folder();
-  write('case.sh', 'test $1 != "$BAD" && touch $SLURM_TMPDIR/$1 $TMPDIR/$1 && rm $TMPDIR/$1');
-  const call = async (BAD = '') => {
-    const env = { BAD, SLURM_TMPDIR: testDirectory(), TMPDIR: testDirectory() };
-    return lastLine((await run('-- sh case.sh {} ::: a b', { env })).stderr);
-  };
-  expect(await call('b')).not.toContain('TMPDIR');
-  for (const start of ['continued', 'stored'])
-    expect(await call(), start).toMatch(/another value of \$SLURM_TMPDIR(?!,)/);
+  write('case.sh', 'test $1 != "$BAD" && mktemp');
+  const call = (BAD = '') =>
+    run('-- sh case.sh {} ::: a b', { env: { BAD, TMPDIR: testDirectory(), SLURM_JOB_ID: '471100' } });
+  expect((await call('b')).exit).toBe(3);
+  expect(await call()).toMatchObject({ exit: 0, stderr: expect.stringContaining('Continuing') });
 });
 
-test('a 202 that the job accepts has no answer, and a new rule is not called a changed input', nightly(), async () => {
+test('a 202 that the job accepts has no answer', nightly(), async () => {
   const { write, run } = folder();
   const server = createServer(({ url }, response) => {
     const isReady = url === '/known';
@@ -284,8 +254,6 @@ test('a 202 that the job accepts has no answer, and a new rule is not called a c
   const first = await run(words);
   expect(first.exit).toBe(0);
   expect(lastLine(first.stderr)).toContain('1 without an answer');
-  const { stderr } = await run(`${words} when.status=404 when.then=done`);
-  expect(stderr).toMatch(/warning: this command has another when than job \S+, so all rows run/);
 });
 
 test('empty lines are counted in a message, and --empty-lines keeps them', nightly(), async () => {

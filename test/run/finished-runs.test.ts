@@ -136,6 +136,7 @@ test('an undelivered notice fails the command, which then repeats the notice and
 test('a node drops the label of an unread result if the token could not remove it', () => {
   const context = { api: new FakeNode(), namespace: 'default' } as unknown as HttpContext;
   const body = { id: crypto.randomUUID(), name: 'mail', start: 0, end: 1, labels: { ...UNREAD, team: 'a' } };
-  const labelsFor = (role: 'submit' | 'operate') => readSubmission(context, body, undefined, role).job.annotations.labels;
+  const labelsFor = (role: 'submit' | 'operate') =>
+    readSubmission(context, body, undefined, role).job.annotations.labels;
   expect([labelsFor('submit'), labelsFor('operate')]).toEqual([{ team: 'a' }, body.labels]);
 });

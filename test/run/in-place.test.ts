@@ -76,7 +76,8 @@ test('a function has its packages, its ignored files and its place, also in a fo
   ]);
   expect(readFileSync(join(top, 'scripts/out/0.txt'), 'utf8')).toBe('letter');
   renameSync(top, `${top} moved`);
-  expect((await run(`${top} moved`, './scripts/f.ts:score', 1)).stderr).toContain('NOTHING RAN');
+  const moved = await run(`${top} moved`, './scripts/f.ts:score', 1);
+  expect([resultsOf(moved), moved.stderr]).toEqual([resultsOf(first), expect.stringContaining('unchanged')]);
 });
 
 test('neither an edit nor a new version of a package reaches a running job', async () => {

@@ -121,27 +121,29 @@ test('a Master reads no result and no dataset of another namespace', async () =>
   expect(await reasonOf(`counted=${namespace}/secret`)).toContain('there is no dataset');
 });
 
-test('a replaced planned dataset starts a finished job over, and qualifies the proof of an unfinished one', async () => {
+test('a replaced planned dataset stops an unfinished job until --amend, and a dropped one does not', async () => {
   const run = (flags = '') => polaris(`run ./sum rows=sales -o csv${flags}`);
   await store('sales', 1, 2);
   await run(' --option pauseAfter=1');
   await store('sales', 10, 20);
-  expect(await run()).toMatchObject(printed(3, /old content.*Verified: .*a change of the dataset "sales".*\n$/s));
-  expect(await run()).toMatchObject(printed(30, /the dataset "sales" has changed since job/));
-  await store('sales', 10, 20);
-  expect(await run()).toMatchObject(printed(30, /NOTHING RAN(?!.*"sales")/s));
+  expect(await run()).toMatchObject({
+    exit: 1,
+    stderr: expect.stringMatching(/"sales" has changed.*--amend.*--again/),
+  });
+  expect(await run(' --amend')).toMatchObject(printed(3, /Verified: .*a change of the dataset "sales".*\n$/));
+  await run(' --option pauseAfter=1');
   await current().client.datasets.drop('sales');
-  expect(await run()).toMatchObject(printed(30, /NOTHING RAN(?!.*"sales")/s));
+  expect(await run()).toMatchObject(printed(30, /Continuing(?!.*"sales")/s));
 });
 
-test('the proof names a replaced planned dataset even if no row was done before', async () => {
+test('a replaced planned dataset starts a job over that has done no row', async () => {
   const needed = join(dir, 'needed');
   const run = () => polaris(`run ./sum rows=sales needs=${needed} -o csv --option maxAttempts=1`);
   await store('sales', 1, 2);
   expect((await run()).stderr).toContain('0 of 2');
   writeFileSync(needed, '');
   await store('sales', 10, 20);
-  expect(await run()).toMatchObject(printed(3, /Verified: .*a change of the dataset "sales".*\n$/));
+  expect(await run()).toMatchObject(printed(30, /the dataset "sales" has changed since job/));
 });
 
 test('a local run takes the result of another run of its folder', async () => {
@@ -149,5 +151,5 @@ test('a local run takes the result of another run of its folder', async () => {
   const [, id] = /\(job (\S+)\)\n$/.exec((await run('')).stderr) ?? [];
   const fields = ` rows=${id}.result table=${id}.result`;
   expect(await run(fields)).toMatchObject(printed(9, /Verified/));
-  expect(await run(fields)).toMatchObject(printed(9, /NOTHING RAN/));
+  expect(await run(`${fields} --run-name sum`)).toMatchObject(printed(9, /NOTHING RAN/));
 });

@@ -93,11 +93,10 @@ test('two commands with one name share a job on a cluster, and a command without
   expect(calls()).toBe('c');
   edit('new-');
   expect((await run('bc', '--run-name', 'mails')).stderr).toMatch(/work.sh has changed.*nothing ran/);
-  expect(await run('abc')).toMatchObject({ exit: 0, stderr: expect.stringContaining('work.sh has changed') });
-  expect(calls()).toBe('');
+  expect([(await run('abc')).stdout, calls()]).toEqual(['new-a,new-b,new-c,', 'abc']);
 });
 
-test('rows from an older content of a file on the command line are not verified, unless the job writes that file', async () => {
+test('rows from an older content of a file on the command line are not kept, unless the job writes that file', async () => {
   const dir = testDirectory();
   const words = ['run', '--run-name', 'n', '--', 'grep {} settings | tee -a log'];
   const run = (stdin: string, settings: string) => {
@@ -107,7 +106,7 @@ test('rows from an older content of a file on the command line are not verified,
   };
   expect((await run('a', 'a=1\nb=1\n')).exit).toBe(0);
   expect(await run('a\nb', 'a=2\nb=2\n')).toMatchObject({
-    exit: 3,
-    stderr: expect.stringContaining('Not verified: settings has changed'),
+    exit: 1,
+    stderr: expect.stringMatching(/: settings has changed.*--amend.*--again/),
   });
 });

@@ -168,10 +168,10 @@ for (const { name, options, file, entry, manyOpens, stalling, flood } of LANGUAG
         expect(stderr).toMatch(
           /warning: model, .* the 1 point done so far came from its earlier .*--again.*\nContinuing/s,
         );
-        expect((await run(`./${entry}`)).stderr).toContain('NOTHING RAN');
+        expect((await run(`./${entry}`, '--reuse')).stderr).toContain('NOTHING RAN');
 
         write({ model: 'one' });
-        expect((await run(`./${entry}`)).stdout).toBe('id,x,model\n0,a,one\n1,b,one\n');
+        expect((await run(`./${entry}`, '--reuse')).stdout).toBe('id,x,model\n0,a,one\n1,b,one\n');
       },
     );
 

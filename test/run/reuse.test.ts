@@ -78,17 +78,15 @@ describe.each(['folder', 'cluster'] as const)('in a %s', (place) => {
   );
 
   test(
-    'another input runs all rows and says how many were done, and --reuse runs only the others',
+    'another input runs all rows, and --reuse runs only the others',
     nightlyUnless(place === 'cluster'),
     async () => {
       const { dir, log, run, calls } = folder(place);
       const program = ['--', writeScript(dir, 'work', `echo $1 >> ${log}; echo "<$1>"`)];
-      const first = await run(program, 'a\nb\n');
+      await run(program, 'a\nb\n');
       calls();
-      const { stderr } = await run(program, 'a\nb\nc\n');
+      await run(program, 'a\nb\nc\n');
       expect(calls()).toEqual(['a', 'b', 'c']);
-      expect(stderr.split('\n')[0]).toContain(`job ${idIn(first)} had done 2 of them, and --reuse`);
-      expect(lastLine(stderr)).toMatch(/^Verified: 3 of 3 .* had done 2 of these rows before, which --reuse/);
       expect(await run(['--reuse', ...program], 'c\nx\na\na\n')).toMatchObject({
         exit: 0,
         stdout: '<c>\n<x>\n<a>\n<a>\n',

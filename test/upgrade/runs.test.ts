@@ -38,7 +38,7 @@ const IN_GATE = [
 
 /** The stories that read a file, each with that file and what a rerun says after its edit. */
 const FILE_READERS = [
-  ['a program', 'inside.txt', 'Not verified: inside.txt has changed'],
+  ['a program', 'inside.txt', 'inside.txt has changed'],
   ['a program with --files', 'named.txt', 'Started: '],
   ['a JavaScript function', 'inside.txt', 'inside.txt, which the function has read, has changed'],
 ] as const;
@@ -71,7 +71,9 @@ async function expectContinuation(format: number, run: RecordedRun): Promise<voi
   place.putFiles(run.files);
   place.bodies = [];
   const uncertain = uncertainRows(format, run);
-  const calls = ROWS_LEFT[run.ending].filter((row) => !uncertain.includes(row));
+  // A finished run is over, unless it has a name.
+  const left = run.ending === 'finished' && !run.name.includes('name') ? ROWS : ROWS_LEFT[run.ending];
+  const calls = left.filter((row) => !uncertain.includes(row));
   expect(await expectCalls(run, calls, uncertain)).not.toContain('Mixed');
   if (run.name.includes('numbers as keys')) expect(place.bodies).toEqual(['{"items":{"0":"a"}}']);
 }
@@ -117,7 +119,7 @@ function testFormat(format: number): void {
 
   for (const [name, file, afterEdit] of format >= FIRST_HASH_FORMAT ? FILE_READERS : []) {
     test(`${name} tells a touched file from an edited one`, nightlyUnless(format === FIRST_HASH_FORMAT), async () => {
-      const run = putRun(name, 'finished');
+      const run = { argv: [...putRun(name, 'finished').argv].toSpliced(2, 0, '--reuse') };
       writeFileSync(join(place.project, file), '\n');
       expect(await expectCalls(run, [])).toContain('NOTHING RAN');
       writeFileSync(join(place.project, file), ' ');
@@ -134,7 +136,9 @@ function testFormat(format: number): void {
       expect([exit, stderr]).toEqual([0, expect.stringContaining(`${TABLE_ROWS.toLocaleString('en')} rows changed`)]);
       // The database alone knows the jobs of later formats.
       if (format > FIRST_RUN_FORMAT) rmSync(join(place.project, '.polaris'), { recursive: true });
-      expect((await place.spawn(backfill).ended).stderr).toMatch(/NOTHING RAN.*Verified/s);
+      expect((await place.spawn(backfill).ended).stderr).toMatch(/has finished this work.*--again.*--run-name/);
+      const named = await place.spawn({ ...backfill, argv: [...backfill.argv, '--run-name', 'accounts'] }).ended;
+      expect(named.stderr).toMatch(/NOTHING RAN.*Verified/s);
       await runSql(server, 'ALTER TABLE accounts ADD CHECK (n = 1)');
     });
   });

@@ -18,7 +18,6 @@ import { isReusable } from '../../run/model/reusable.ts';
 import { checkEnd, finishWork } from '../../run/run-steps.ts';
 import { hasRefusedRows } from '../../state/model/reasons.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
-import { joinWarnings } from '../terminal/end-lines.ts';
 import { styled } from '../terminal/escape-codes.ts';
 import { type CliClient, colours, hint } from '../terminal/io.ts';
 import { exitOf } from '../terminal/job-exit.ts';
@@ -65,8 +64,6 @@ export async function conclude(
     ...(how === 'stored' && { finishedAt: start.job.finishedAt }),
   };
   await explainFailures(invocation, job, filter);
-  // The tasks that have warned may have run for an earlier command.
-  if (!filter.hasWarnedOfJoin) for (const text of await joinWarnings(engine.client, job)) say(`warning: ${text}`);
   for (const one of how === 'stored' ? [] : (job.asideWorkers ?? []))
     io.stderr.write(`Worker ${plainText(avoidedWorkerText(one))}\n`);
   const goesOn = invocation.work.catchUp !== undefined && Boolean(verified.sink?.details?.beyond?.rows);
@@ -81,7 +78,7 @@ export async function conclude(
   // The clean-up of the folder may print a warning, and the proof is the last line.
   await finishWork(invocation, job, how, exit === 0);
   const canReuse = isReusable(invocation.work.request, invocation.work.source !== null);
-  const own = [...filter.warnings, ...problems, ...lost, ...notesOf(invocation, start, job)];
+  const own = [...problems, ...lost, ...notesOf(invocation, start, job)];
   const lasting = invocation.work.catchUp === undefined ? [] : [...lastingNotes(verified), ...own];
   const carried = earlier.filter((note) => !lasting.includes(note)).map((note) => `in an earlier round, ${note}`);
   if (objection === null) say(proofLine(job, verified, how === 'stored', answers, [...own, ...carried], canReuse));

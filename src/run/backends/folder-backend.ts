@@ -26,7 +26,7 @@ import { runIdOf, type Work } from '../model/work.ts';
 import { stoppedAtCredentials } from '../previous/changes.ts';
 import { watchScratch } from '../versions/job-scratch.ts';
 import { watchOpenedFiles } from '../versions/opened-files.ts';
-import { namedVariables } from '../versions/variables.ts';
+import { usedVariables } from '../versions/variables.ts';
 import { chosenSlots, localSlots, slotsOfEachMachine } from './slots.ts';
 
 /** How long a run waits for its completion notices: enough for a few attempts at a webhook. */
@@ -108,6 +108,7 @@ async function openEngine(
   const cores = settings.slots || availableCores();
   const threads = chosenSlots(request, settings.slots);
   const remote = machines && { ...machines, slotsMin: slotsOfEachMachine(request), sharesFolder: work.files !== null };
+  const variables = await usedVariables(work, host.environment);
   const options = {
     id,
     folder,
@@ -122,7 +123,7 @@ async function openEngine(
     isTemporary: isDryRun,
     jobType: isFunction(request.code?.manifest) ? ANY_FUNCTION : request.name,
     watch: (jobs: () => readonly JobJson[]) =>
-      watchScratch({ folder, runId: id, environment: host.environment }, namedVariables(work), jobs),
+      watchScratch({ folder, runId: id, environment: host.environment }, variables, jobs),
   };
   const run =
     remote === undefined || isDryRun

@@ -27,6 +27,8 @@ export const ADOPTED_ROWS_LABEL = 'polaris-adopted-rows';
  * `--reuse` would not have left them out.
  */
 export const DONE_BEFORE_LABEL = 'polaris-done-before';
+/** Label with the id of the last job of the command, if this one has other rows and runs them all. */
+export const FOLLOWS_LABEL = 'polaris-follows';
 /** Marks a job whose reused rows may have run twice before it, which its own count of repeats leaves out. */
 export const REPEATED_BEFORE_LABEL = 'polaris-repeated-before';
 /** Names the fields, such as `command`, that had other values when an earlier job did rows that this one has kept. */

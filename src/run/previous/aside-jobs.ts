@@ -5,7 +5,7 @@ import { ASIDE_JOBS_MAX, areSpotChecks, beforeInterrupted, unfinishedAside } fro
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isActive, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import type { Backend } from '../model/backend.ts';
-import { doneBefore, type RunJob, type StoredJob } from '../model/previous.ts';
+import { doneBefore, FOLLOWS_LABEL, type RunJob, type StoredJob } from '../model/previous.ts';
 import type { Work } from '../model/work.ts';
 import { jobOfOtherInput, runJob } from './changes.ts';
 import { isSameWork } from './similar-jobs.ts';
@@ -48,7 +48,7 @@ export function repeatedBy(work: Work, latest: StoredJob | undefined, all: reado
   return beforeInterrupted(
     all.map(({ job }) => job),
     latest.job,
-    (job) => doneBefore(job)?.job,
+    (job) => doneBefore(job)?.job ?? job.labels[FOLLOWS_LABEL],
   );
 }
 

@@ -38,7 +38,7 @@ import { planlessError } from '../backfill/database-jobs.ts';
 import type { Engine, Invocation, Start } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { keyOfJob, RUN_LABEL } from '../model/identity.ts';
-import { doneBeforeLabel, type RunJob } from '../model/previous.ts';
+import { doneBeforeLabel, FOLLOWS_LABEL, type RunJob } from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
 import { isOfFixedData, withChangedData } from '../previous/changed-data.ts';
@@ -253,13 +253,14 @@ function submitJob(invocation: Invocation, decision: NewJob, given: Submission):
     if (job.plainValues) work.input?.warnOfNulls?.();
     return job;
   };
-  const { repeated } = decision;
+  const { reason, repeated } = decision;
   const request = withOwnLabels(
     invocation,
     { ...given, labels: { ...given.labels, ...(given.id !== work.key && { [RUN_LABEL]: work.key }) } },
     decision.action === 'reuse' ? decision.reason.job.json : null,
     {
-      ...(repeated && doneBeforeLabel(repeated)),
+      // After Ctrl-C, a forgotten `--reuse` goes back to that job, which is not compared if its run is over.
+      ...(repeated ? doneBeforeLabel(repeated) : reason.kind === 'other-rows' && { [FOLLOWS_LABEL]: reason.job.id }),
       ...repeatedBeforeLabel(decision),
     },
   );

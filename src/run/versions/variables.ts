@@ -10,9 +10,13 @@
  */
 
 import { hash } from 'node:crypto';
-import { assignedVariables, JOB_IDS, SCRATCH_FOLDERS } from '../../base/system/assigned-variables.ts';
+import { readFileSync } from 'node:fs';
+import { orNull } from '../../base/failures/or-null.ts';
+import { assignedVariables, type Environment, JOB_IDS, SCRATCH_FOLDERS } from '../../base/system/assigned-variables.ts';
+import { statsAt } from '../../base/system/file-version.ts';
 import { hasCredentialName, isCredential, keyModeOf, NO_MODE } from '../../base/text/credentials.ts';
 import { withoutPasswords } from '../../base/text/passwords.ts';
+import { MIB } from '../../base/units.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
@@ -22,6 +26,8 @@ import type { Invocation } from '../model/backend.ts';
 const VARIABLES_LABEL = 'polaris-variables';
 const VARIABLE = /\$\{?([A-Za-z_]\w*)\}?/g;
 const DIGEST_DIGITS = 4;
+/** A larger program is compiled, and the names in it are those of its libraries. */
+const SCRIPT_BYTES_MAX = MIB;
 const KEY_MODES = ['test', 'TEST', 'live', NO_MODE];
 const FREE = [...JOB_IDS, ...SCRATCH_FOLDERS, 'PWD'];
 
@@ -56,7 +62,20 @@ export function changedVariables(command: Command, job: JobJson): readonly strin
   });
 }
 
-export function namedVariables({ request }: Command['work']): string[] {
+/** Returns the variables that the command line names, and the scratch folders of a scheduler that its scripts name. */
+export async function usedVariables(work: Command['work'], environment: Environment): Promise<string[]> {
+  const assigned = assignedVariables(environment).map(([name]) => name);
+  if (work.programVersion === null || assigned.every((name) => name === 'TMPDIR')) return namedVariables(work);
+  const { programFiles } = await import('./program-version.ts');
+  const scripts = programFiles(work.request.metadata).filter((file) => (statsAt(file)?.size ?? 0) <= SCRIPT_BYTES_MAX);
+  const text = scripts.map((file) => orNull(() => readFileSync(file, 'latin1'))).join('\n');
+  return [
+    ...namedVariables(work),
+    ...SCRATCH_FOLDERS.filter((name) => new RegExp(`\\b${name}\\b`).test(text) && !text.includes('\0')),
+  ];
+}
+
+function namedVariables({ request }: Command['work']): string[] {
   const text = request.name === 'exec' ? [partOf(request.metadata, ['command'])].flat().join(' ') : '';
   return Array.from(text.matchAll(VARIABLE), ([, name = '']) => name);
 }
@@ -100,7 +119,7 @@ function variablesOf({ host, backend, work }: Command, job: JobJson | null): rea
 }
 
 /** Leaves out the parts of a value that differ at an unattended restart. */
-function lastingPart(value: string, environment: Command['host']['environment']): string {
+function lastingPart(value: string, environment: Environment): string {
   const parts = [['PWD', process.cwd()] as const, ...assignedVariables(environment)].filter(([, part]) => part !== '/');
   const whole = (part: string) => new RegExp(`(?<![A-Za-z\\d])${part.replace(/\W/g, '\\$&')}(?![A-Za-z\\d])`, 'g');
   return parts.reduce((text, [name, part]) => text.replace(whole(part), `{${name}}`), withoutPasswords(value));

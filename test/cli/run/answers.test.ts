@@ -29,14 +29,14 @@ test('empty answers of a service are counted, also when their rows are reused an
   onTestFinished(() => void server.close());
   const url = `url=http://127.0.0.1:${(server.address() as AddressInfo).port}/{row.kind}`;
   const words = ['http', '--input', 'in.csv', url, 'result.a=a', 'result.b=b', 'result.sent={row.id}'];
-  const line = async () => lastLine((await run(words)).stderr);
+  const line = async (...flags: string[]) => lastLine((await run([...words, ...flags])).stderr);
   write('in.csv', 'id,kind\n1,full\n2,empty\n3,half\n4,empty\n5,page\n');
   const all = await run([...words, '--all-rows']);
   expect(all.stdout).toMatch(/^id,kind,a,b,sent,error\n1,full,1,2,1,\n2,empty,,,2,\n.*\n.*\n5,page,,,,.*not JSON.*\n$/);
   expect(lastLine(all.stderr)).toMatch(/^Incomplete: 4 of 5 \w+ done, 2 without an answer, "b" empty in 1, 1 failed/);
   write('in.csv', 'id,kind\n1,full\n2,empty\n3,half\n4,empty\n5,full\n');
   expect(await line()).toMatch(/^Verified: 5 of 5 \w+ done, 2 without an answer, "b" empty in 1, 1 ran, 4 reused/);
-  expect(await line()).toMatch(/2 without an answer, .*nothing ran now/);
+  expect(await line('--reuse')).toMatch(/2 without an answer, .*nothing ran now/);
 });
 
 /** Returns the field `url` of a service on loopback. */

@@ -45,7 +45,9 @@ test('programs use the slots of all machines, and only named variables, results 
   expect(first.stderr).toContain('a banner on stdout was skipped: Welcome');
   expect(first.stderr).not.toContain('copied back');
   expect(leftFiles()).toEqual([]);
-  expect(await run([...onlyOn('false'), ...words.slice(2)]).ended).toMatchObject({ exit: 0, stdout: first.stdout });
+  expect(
+    await run([...onlyOn('false'), '--reuse', ...words.slice(2)], undefined, ["COLOUR=it's red"]).ended,
+  ).toMatchObject({ exit: 0, stdout: first.stdout });
 });
 
 test('megabytes of input and results pass the channel unchanged', nightly(), async () => {
