@@ -324,8 +324,7 @@ test(
     write('folder/tag.sh', '#!/bin/sh\ntest $1 = 0 && echo old');
     await call(line);
     write('folder/tag.sh', '#!/bin/sh\necho new');
-    await call(line.replace('run', 'run --amend'));
-    expect([(await call(line)).exit, tags()]).toEqual([0, 'old\nnew\n']);
+    expect([(await call(line.replace('run', 'run --amend'))).exit, tags()]).toEqual([0, 'old\nnew\n']);
     write('folder/tag.sh', '#!/bin/sh\necho newer');
     expect([(await call(line)).exit, tags()]).toEqual([0, 'newer\nnewer\n']);
   },

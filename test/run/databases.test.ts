@@ -25,6 +25,8 @@ function idIn({ stderr }: Ended): string {
   return /\(job (\S+)\)$/.exec(lastLine(stderr))?.[1] ?? '';
 }
 
+const FINISHED = /has finished this work.*--again.*--run-name/;
+
 function endOf({ exit, stderr }: { readonly exit: number | null; readonly stderr: string }): string {
   return `${exit} ${lastLine(stderr)}`;
 }
@@ -83,7 +85,7 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     expect((await backfill(dir, 'first', 2, '--amend')).exit).toBe(0);
     const exits = [await backfill(dir, 'second', 2), await backfill(dir, 'first', 2), await backfill(dir, 'second', 2)];
     expect([exits.map(({ exit }) => exit), await counts('first'), await counts('second')]).toEqual([
-      [0, 0, 0],
+      [0, 1, 1],
       ['40 x 1', '60 x 2'],
       ['100 x 2'],
     ]);
@@ -100,7 +102,8 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     for (const place of [dir, testDirectory()])
       expect((await backfill(place, 'restored')).stderr).toContain('created anew');
     await backfill(dir, 'restored', 1, '--again');
-    expect([(await backfill(dir, 'restored')).exit, await counts('restored')]).toEqual([0, ['100 x 1']]);
+    expect((await backfill(dir, 'restored')).stderr).toMatch(FINISHED);
+    expect(await counts('restored')).toEqual(['100 x 1']);
   });
 
   test('fails while its check selects a row that was inserted behind it', async () => {
@@ -145,13 +148,13 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     expect(endOf(await copy(insert))).toMatch(/^0 Verified/);
 
     await query('copied', 'TRUNCATE copy; INSERT INTO t VALUES (101, 0)');
-    expect(endOf(await copy(insert))).toMatch(/^3 Not verified: copy has only 0 of the 100/);
+    expect((await copy(insert)).stderr).toMatch(FINISHED);
 
     await copy(insert, '--again', ...TRIAL);
     await query('copied', 'DELETE FROM copy');
     expect(endOf(await copy(insert))).toMatch(/^3 Not verified: copy has only \d+ of the 101.*--amend accepts/);
     expect(endOf(await copy(insert, '--amend'))).toMatch(/^0 Verified/);
-    expect(endOf(await copy(insert))).toMatch(/^0 Verified/);
+    expect((await copy(insert)).stderr).toMatch(FINISHED);
 
     await query('copied', 'DELETE FROM copy; INSERT INTO copy SELECT * FROM t');
     await copy(update, ...TRIAL);
@@ -183,13 +186,13 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     },
   );
 
-  test('that found its table empty names the rows that were loaded since', nightly(), async () => {
+  test('that found its table empty catches up with the rows that were loaded since', nightly(), async () => {
     const dir = testDirectory();
     await create('loaded');
     await query('loaded', 'TRUNCATE t');
     await backfill(dir, 'loaded');
     await query('loaded', 'INSERT INTO t VALUES (1, 0), (2, 0)');
-    expect(lastLine((await backfill(dir, 'loaded')).stderr)).toMatch(/2 rows inserted beyond the plan.*--catch-up/);
+    expect((await backfill(dir, 'loaded')).stderr).toMatch(FINISHED);
     expect([(await backfill(dir, 'loaded', 1, '--catch-up')).exit, await counts('loaded')]).toEqual([0, ['2 x 1']]);
   });
 
@@ -203,7 +206,8 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     const trial = await call('spelled', ...TRIAL);
     const other = 'spelled?application_name=pod';
     expect((await call(other)).stderr).toMatch(/has done about 40% of the same backfill.*--amend/);
-    expect([idIn(await call(other, '--amend')), idIn(await call(other))]).toEqual([idIn(trial), idIn(trial)]);
+    expect(idIn(await call(other, '--amend'))).toBe(idIn(trial));
+    expect((await call(other)).stderr).toMatch(FINISHED);
     expect(await counts('spelled')).toEqual(['100 x 1']);
   });
 
@@ -272,10 +276,10 @@ describe.each(SERVERS)('$name', (kind) => {
     const fill = 'INSERT INTO t VALUES (1, 0), (2, 0)';
     expect(await call([fill])).toContain('2 rows changed');
     if (!isPostgres) {
-      expect(await call(['REVOKE PROCESS ON *.* FROM polaris'])).toMatch(/NOTHING RAN.*\nVerified/);
+      expect(await call(['REVOKE PROCESS ON *.* FROM polaris'])).toMatch(FINISHED);
       await server.query('GRANT PROCESS ON *.* TO polaris');
     }
-    expect(await call(['CREATE INDEX of_n ON t (n)'])).toMatch(/NOTHING RAN.*\nVerified/);
+    expect(await call(['CREATE INDEX of_n ON t (n)'])).toMatch(FINISHED);
     expect(await call([], ' ;')).toContain('has done all rows of the same backfill');
     expect(await call(['TRUNCATE t', fill])).toContain('created anew, emptied or rewritten');
 

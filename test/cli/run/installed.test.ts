@@ -164,7 +164,7 @@ describe('a backfill', needs('postgres'), () => {
 
     rmSync(join(dir, '.polaris'), { recursive: true });
     await rowsOf("UPDATE users SET plan = 'pro'");
-    expect((await succeed(dir, line)).stderr).toMatch(/the database has all of it.*NOTHING RAN/s);
+    expect((await new Call(dir, ['sh', '-c', line], { bin }).ended).stderr).toMatch(/has finished this work.*--again/);
     rmSync(join(dir, '.polaris'), { recursive: true });
     await rowsOf('DELETE FROM polaris_fence_key');
     const refused = await new Call(dir, ['sh', '-c', line], { bin }).ended;

@@ -308,18 +308,18 @@ test('an echo that reads escapes takes a value whose backslash begins none', () 
 });
 
 test(
-  'an edit of an exported function starts a finished run anew, and repairs an unfinished one',
+  'an edit of an exported function is refused for an unfinished run, until --amend',
   nightly({ tags: 'process' }),
   async () => {
     const folder = testDirectory();
-    const call = async (inner: string) => {
+    const call = async (inner: string, flags = '') => {
       const script = `inner() { ${inner}; }; outer() { inner "$1"; }; export -f inner outer; exec "$@"`;
-      const words = [process.execPath, PROGRAM, ...wordsOf('run -- outer ::: a b')];
+      const words = [process.execPath, PROGRAM, ...wordsOf(`run ${flags}-- outer ::: a b`)];
       return new Call(folder, ['bash', '--norc', '-c', script, 'bash', ...words]).ended;
     };
     expect(await call('echo 1$1; [ $1 = a ]')).toMatchObject({ exit: 3, stdout: '1a\n' });
-    expect(await call('echo 2$1')).toMatchObject({ stdout: '1a\n2b\n', stderr: expect.stringContaining('stay as') });
-    expect(await call('echo 2$1')).toMatchObject({ stderr: expect.stringContaining('NOTHING RAN') });
+    expect(await call('echo 2$1')).toMatchObject({ exit: 1, stderr: expect.stringMatching(/has changed.*--amend/) });
+    expect(await call('echo 2$1', '--amend ')).toMatchObject({ exit: 0, stdout: '1a\n2b\n' });
     expect(await call('echo 3$1')).toMatchObject({ exit: 0, stdout: '3a\n3b\n' });
   },
 );
