@@ -42,9 +42,10 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
  */
 async function versionsOf(scope: Scope | null, { request, codePaths }: WorkOptions): Promise<ProgramVersions> {
   if (request.name !== 'exec' || codePaths !== null) return { programVersion: null, functionsVersion: null };
-  const { programVersion, functionsVersion } = await import('./versions/program-version.ts');
+  const { programFiles, programVersion, functionsVersion } = await import('./versions/program-version.ts');
   return {
     programVersion: await programVersion(request.metadata).catch(() => null),
+    programFiles: programFiles(request.metadata),
     functionsVersion: scope === null ? functionsVersion(request.metadata) : null,
   };
 }

@@ -246,6 +246,12 @@ describe('polaris run', { tags: 'process' }, () => {
     expect(await run()).toMatchObject({ exit: 0, stdout: 'new\nnew\n' });
   });
 
+  test('a script that the rows create is no edit', async () => {
+    const dir = testDirectory();
+    writeFileSync(join(dir, 'build'), 'echo "echo built" > tool');
+    expect(await runIn(dir, ['--', 'sh build && sh tool {}'], 'a\n')).toMatchObject({ exit: 0, stdout: 'built\n' });
+  });
+
   test('--reuse compares a file of the command line by its content', async () => {
     const dir = testDirectory();
     const run = (rows: string) => runIn(dir, ['--reuse', '--', 'grep', '{}', 'd/list'], rows);

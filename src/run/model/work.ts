@@ -58,6 +58,8 @@ interface Identity {
 export interface ProgramVersions {
   /** The version of the program's script on this machine; null if there is none. */
   readonly programVersion: string | null;
+  /** The files from which that version came. The rows may create further ones, as by compiling a program. */
+  readonly programFiles?: readonly string[];
   /** The version of the exported functions of bash that a local program calls; null if there are none. */
   readonly functionsVersion: string | null;
 }

@@ -98,7 +98,8 @@ export async function renewLabels(invocation: Invocation, job: JobJson, hasNewCo
   const changed = Object.entries(wanted).filter(
     ([name, value]) => job.labels[name] !== value && (hasRoom || name in job.labels),
   );
-  if (changed.length > 0) await engine.client.label(job.id, { labels: Object.fromEntries(changed) });
+  if (changed.length > 0)
+    await engine.client.label(job.id, { labels: Object.fromEntries(changed) }).catch(unless('FORBIDDEN'));
 }
 
 /**
@@ -148,12 +149,14 @@ function functionsLabel({ work }: Invocation): Labels {
 export async function checkProgram({ engine, work }: Invocation, job: JobJson): Promise<boolean> {
   if (work.programVersion === null) return false;
   const { programVersion } = await import('../versions/program-version.ts');
-  // A script that was removed has done no row in another version.
-  const version = await programVersion(work.request.metadata).catch(() => null);
+  const versionOf = (files?: readonly string[]) => programVersion(work.request.metadata, files).catch(() => null);
+  const version = await versionOf();
   if (version === null || version === work.programVersion) return false;
-  const labels = { [PROGRAM_LABEL]: SEVERAL_PROGRAMS };
+  // A script that was removed or created has done no row in another version.
+  const isEdited = ((await versionOf(work.programFiles)) ?? work.programVersion) !== work.programVersion;
+  const labels = { [PROGRAM_LABEL]: isEdited ? SEVERAL_PROGRAMS : version };
   await engine.client.label(job.id, { labels }).catch(unless('BAD_LABEL', 'FORBIDDEN'));
-  return true;
+  return isEdited;
 }
 
 function programLabel({ work }: Invocation): Labels {

@@ -40,8 +40,10 @@ const TOKEN = /#.*|\d*[<>][<>&|]*|[\n;&|()`]|(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^
  * @param metadata of a job of `exec`.
  * @throws PolarisError FILE_FAILED
  */
-export async function programVersion(metadata: Json | undefined): Promise<string | null> {
-  const files = programFiles(metadata);
+export async function programVersion(
+  metadata: Json | undefined,
+  files: readonly string[] = programFiles(metadata),
+): Promise<string | null> {
   const functions = functionsVersion(metadata);
   if (files.length === 0) return functions;
   let digests = functions ?? '';
