@@ -278,7 +278,7 @@ const STORIES: readonly Story[] = [
       { files: BROKEN, env: exported('old'), words: EXPORTED },
       { files: MENDED, env: exported('new'), words: EXPORTED },
     ],
-    advice: /an exported function has changed.*--again runs all rows/,
+    advice: /work or work.sh has changed.*--amend.*--again to run all rows/,
     ways: [{ env: exported('new'), words: `--again ${EXPORTED}`, calls: 'a b', output: 'newa newb' }],
   },
   {
@@ -316,8 +316,9 @@ const STORIES: readonly Story[] = [
 
 test('--reuse is not advised to a command that it would refuse', nightly(), async () => {
   const dir = testDirectory();
-  await polarisIn(dir, ['run', 'stdin=text', '--', 'cat'], { stdin: 'a\n' });
-  const { stderr } = await polarisIn(dir, ['run', 'stdin=text', '--', 'cat'], { stdin: 'a\nb\n' });
+  const words = ['run', '--delivery', 'at-most-once', 'stdin=text', '--', 'cat'];
+  await polarisIn(dir, words, { stdin: 'a\n' });
+  const { stderr } = await polarisIn(dir, words, { stdin: 'a\nb\n' });
   expect([stderr.includes('had done 1 of'), stderr.includes('--reuse')]).toEqual([true, false]);
 });
 

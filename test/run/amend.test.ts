@@ -96,7 +96,7 @@ test('a run that began with the key "0" in its body is not started over with a l
   expect([idIn(kept), kept.stderr]).toEqual([idIn(failed), expect.stringContaining('For lists, add --amend')]);
   await post('?indexes', 'body.tags.0=a', '--amend');
   const stored = await post('?indexes', 'body.tags.0=a');
-  expect([stored.exit, idIn(stored), ids()]).toEqual([0, idIn(failed), '1234']);
+  expect([stored.stderr, ids()]).toEqual([expect.stringContaining(`job ${idIn(failed)} has finished`), '1234']);
   expect([stored.stderr.includes('For lists'), accepted.at(-1)]).toEqual([false, '/4?indexes  {"tags":["a"]}']);
 });
 
@@ -190,7 +190,7 @@ test('the failed rows of a function run with more memory and smaller chunks, wit
   await polaris(...words, '--chunk', '2', '--option', 'memoryMb=100');
   const again = () => polaris(...words, '--chunk', '1', '--option', 'memoryMb=200');
   const ended = { exit: 0, stdout: 'id,mb,size\n1,100,2\n2,100,2\n3,200,1\n4,200,1\n' };
-  expect([await again(), await again()]).toMatchObject([ended, ended]);
+  expect(await again()).toMatchObject(ended);
 });
 
 test(
@@ -302,7 +302,8 @@ describe('a backfill', needs('postgres'), () => {
     const metadata = fieldsOf('b', 'first', '1');
     const id = formerKeyOf({ name: 'sql', metadata }, null);
     await cluster.polaris('job', 'submit', 'sql', ...wordsOf(metadata), '--id', id, '--wait');
-    expect(idIn(await cluster.polaris('run', 'sql', ...wordsOf(fieldsOf('b', 'second', '1'))))).toBe(id);
+    const repeated = await cluster.polaris('run', 'sql', ...wordsOf(fieldsOf('b', 'second', '1')));
+    expect(repeated.stderr).toContain(`job ${id} has finished this work`);
     const { stderr } = await folder.polaris('run', 'sql', ...wordsOf(metadata));
     expect([stderr, await valuesOf('b')]).toEqual([expect.stringContaining('has the progress of this'), '1,1,1']);
   });

@@ -234,8 +234,8 @@ test('a file that the command names, and a script that is edited during the job,
   await run(line, 'a\n');
   write('model', 'two\n');
   expect((await run(line, 'a\nb\n')).stdout).toBe('two\ntwo\n');
-  expect((await run(line, 'a\nb\nc\n')).stderr).toMatch(/edited while the job ran.* 1 ran, 2 reused/s);
-  expect((await run(line, 'a\n')).stderr).toContain('show has changed during the earlier job');
+  expect((await run(line, 'a\nb\nc\n')).stderr).toMatch(/Not verified: the program was edited while the job ran/);
+  expect((await run(line, 'a\n')).stderr).toContain('show has changed, so no row');
 });
 
 test.each([

@@ -118,9 +118,11 @@ async function recorded(
 ): Promise<Omit<FenceAnswer, 'database' | 'held' | 'planless'>> {
   const { question } = asked;
   const records = await recordsOfTable(asked, table, name);
-  const isTwin = ({ range, fields }: RunRecord): boolean => fields === question.fields && range === question.range;
+  const isTwin = ({ range, fields, adoptedBy }: RunRecord): boolean =>
+    fields === question.fields && [range, adoptedBy?.range].includes(question.range);
   const isOwn = (record: RunRecord): boolean =>
     keysOf(question).includes(record.key) ||
+    record.adoptedBy?.key === question.key ||
     (isTwin(record) && (record.isAmended ?? record.isShared ?? question.takesTwin) === true);
   const [own, twin, newest] = [
     await firstBegun(asked, records.filter(isOwn)),
@@ -184,7 +186,8 @@ async function firstBegun({ session, place, question }: Asked, records: readonly
     const obstacle = hasSegments ? (isElsewhere ? 'schema' : obstacleOf(record, question)) : 'deleted';
     const { job, origin, doneAt = null, isAmended = false } = record;
     const isDone = doneAt !== null || done === total;
-    const found: RecordedJob = { job, origin, done, total, isDone, doneAt, isAmended, obstacle };
+    const adopted = record.adoptedBy && { isAdopted: true as const };
+    const found: RecordedJob = { job, origin, done, total, isDone, doneAt, isAmended, obstacle, ...adopted };
     return { epoch, found: hasSegments && changed === 0 ? { ...found, isUnchanged: true as const } : found };
   }
   return null;

@@ -40,6 +40,8 @@ export interface RunRecord extends Omit<CommandMark, 'isFenced'>, Range {
    * it.
    */
   readonly isShared?: true;
+  /** The marks of the run name that has taken over this job of a command without a name. */
+  readonly adoptedBy?: Pick<CommandMark, 'key' | 'range'>;
   readonly storage: Storage;
   /**
    * The storage marks of each table that the statements write, by its hash. A stored record may lack them.

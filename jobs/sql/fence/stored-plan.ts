@@ -79,7 +79,10 @@ async function claim({ id, metadata }: Job, run: RunMark, made: StoredPlan | nul
       if (made === null || (record?.origin === run.origin && record.owner === run.owner)) {
         if (record?.origin !== run.origin) return lost(id);
         if (record.owner > run.owner) throw new Error(`another process has just taken over the job ${id}`);
-        await records.update({ ...record, owner: run.owner, ...(record.key !== run.key && { isShared: true }) });
+        // Only a name has another range mark than the job that it takes over.
+        const adoptedBy = { key: run.key, range: run.range };
+        const shared = record.range === run.range ? ({ isShared: true } as const) : { adoptedBy };
+        await records.update({ ...record, owner: run.owner, ...(record.key !== run.key && shared) });
         return { ...record, list: record.hasList ? ((await records.listOf(id)) ?? lost(id)) : null };
       }
       if ((await fence.newestEpoch(session)) !== null) {

@@ -115,6 +115,8 @@ export type RecordedJob = {
   readonly doneAt: string | null;
   /** Whether the job's first rows ran with different fields. */
   readonly isAmended?: boolean;
+  /** Set if the job began without a name, and a name has taken it over. */
+  readonly isAdopted?: true;
   /** Why this command cannot continue the job; null if it can. */
   readonly obstacle: 'amended' | 'code' | 'delivery' | 'deleted' | 'schema' | null;
 };

@@ -108,7 +108,7 @@ async function statusUnderName(invocation: Invocation, name: string, own: JobJso
   // Only the database may know the job that the command has had without its name.
   const unnamed = { ...work, key: work.unnamed.key, runName: undefined, isAmend: false };
   const ofUnnamed = await statusOf({ ...invocation, work: unnamed }, []);
-  return ofUnnamed.lost === null ? status : ofUnnamed;
+  return ofUnnamed.lost === null || ofUnnamed.lost.isAdopted ? status : ofUnnamed;
 }
 
 /** @param newRequest is submitted if the planner decides on a new job */
