@@ -41,7 +41,7 @@ export const DELETION: readonly Mutant[] = [
     catchers: [
       builtTest(
         'test/run/cluster.test.ts',
-        'a command whose last job a user has deleted needs --again, and prints no older result',
+        'a command that keeps answers and whose last job a user has deleted needs --again, and prints no older result',
       ),
     ],
   },

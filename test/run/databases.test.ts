@@ -114,11 +114,11 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     await query('checked', 'INSERT INTO t VALUES (7, 0)');
     for (const flags of [[], ['--amend']])
       expect(endOf(await backfill(dir, 'checked', 1, ...flags))).toMatch(
-        /^3 Not verified: the check now selects 1 row/,
+        /^3 Not verified: .*the check now selects 1 row/,
       );
     // The check cannot run without its column.
     await query('checked', 'ALTER TABLE t RENAME n TO m');
-    expect(endOf(await backfill(dir, 'checked'))).toMatch(/^3 Not verified: the check now selects 1 row/);
+    expect(endOf(await backfill(dir, 'checked'))).toMatch(/^3 Not verified: .*the check now selects 1 row/);
     await query('checked', 'ALTER TABLE t RENAME m TO n; UPDATE t SET n = 1 WHERE id = 7');
     expect(endOf(await backfill(dir, 'checked'))).toMatch(/^0 Verified[^;]*; nothing ran now[^;]*$/);
   });
@@ -141,7 +141,7 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     await query('copied', 'CREATE TABLE copy (id int PRIMARY KEY, n int)');
     await copy(insert, ...TRIAL);
     await query('copied', 'DROP TABLE copy; CREATE TABLE copy (id int PRIMARY KEY, n int)');
-    expect(endOf(await copy(insert))).toMatch(/^3 Not verified: copy has only \d+ of the 100/);
+    expect(endOf(await copy(insert))).toMatch(/^3 Not verified: .*copy has only \d+ of the 100/);
     await query('copied', 'TRUNCATE copy');
     await copy(insert, '--again', ...TRIAL);
     await query('copied', 'ALTER TABLE copy ALTER n TYPE bigint');
@@ -152,14 +152,14 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
 
     await copy(insert, '--again', ...TRIAL);
     await query('copied', 'DELETE FROM copy');
-    expect(endOf(await copy(insert))).toMatch(/^3 Not verified: copy has only \d+ of the 101.*--amend accepts/);
+    expect(endOf(await copy(insert))).toMatch(/^3 Not verified: .*copy has only \d+ of the 101.*--amend accepts/);
     expect(endOf(await copy(insert, '--amend'))).toMatch(/^0 Verified/);
     expect((await copy(insert)).stderr).toMatch(FINISHED);
 
     await query('copied', 'DELETE FROM copy; INSERT INTO copy SELECT * FROM t');
     await copy(update, ...TRIAL);
     await query('copied', 'TRUNCATE copy; INSERT INTO copy SELECT * FROM t');
-    expect(endOf(await copy(update))).toMatch(/^3 Not verified: copy was emptied, created anew or rewritten/);
+    expect(endOf(await copy(update))).toMatch(/^3 Not verified: .*copy was emptied, created anew or rewritten/);
   });
 
   test(

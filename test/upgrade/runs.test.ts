@@ -39,7 +39,7 @@ const IN_GATE = [
 /** The stories that read a file, each with that file and what a rerun says after its edit. */
 const FILE_READERS = [
   ['a program', 'inside.txt', 'inside.txt has changed'],
-  ['a program with --files', 'named.txt', 'Started: '],
+  ['a program with --files', 'named.txt', '6 to run'],
   ['a JavaScript function', 'inside.txt', 'inside.txt, which the function has read, has changed'],
 ] as const;
 /** The records of files have had a hash since this format. */

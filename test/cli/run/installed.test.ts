@@ -76,7 +76,7 @@ test('a list of files gives the output of sha256sum, and a second call has the s
   expect(readFileSync(join(dir, 'sums'), 'latin1')).toBe(sums);
   writeFileSync(join(dir, 'in/007'), 'changed');
   await succeed(dir, SUMS_LINE);
-  await succeed(dir, 'sha256sum in/* | cmp - sums');
+  execFileSync('sh', ['-c', 'sha256sum in/* | cmp - sums'], { cwd: dir, env: { PATH: process.env['PATH'] } });
 });
 
 test(`the sums are the same after ${KILLS} kills`, nightly(), async () => {
