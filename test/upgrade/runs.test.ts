@@ -1,5 +1,6 @@
 /**
- * The present build continues the `.polaris/` folders that each release has left behind, and repeats no done row.
+ * The present build continues the `.polaris/` folders that each release has left behind, and repeats no done row of an
+ * unfinished run.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -71,6 +72,11 @@ async function expectContinuation(format: number, run: RecordedRun): Promise<voi
   place.putFiles(run.files);
   place.bodies = [];
   const uncertain = uncertainRows(format, run);
+  if (run.name === 'http' && run.ending === 'finished') {
+    expect((await place.spawn(run).ended).stderr).toMatch(/would repeat its effects.*--run-name/);
+    await expectCalls({ argv: [...run.argv, '--run-name', 'squares'] }, []);
+    return;
+  }
   // A finished run is over, unless it has a name.
   const left = run.ending === 'finished' && !run.name.includes('name') ? ROWS : ROWS_LEFT[run.ending];
   const calls = left.filter((row) => !uncertain.includes(row));
@@ -100,7 +106,9 @@ function testFormat(format: number): void {
     // The digest of a function of `resumable` depends on the minor version of Python.
     const needed = /resumable|loop/.test(run.name) ? needs('python 3.11') : {};
     const options = IN_GATE.includes(`${format}: ${title}`) ? needed : nightly(needed);
-    test(`${title}: only the rows that are left run`, options, () => expectContinuation(format, run));
+    test(`${title}: only the rows that are left run, or all if the run is over`, options, () =>
+      expectContinuation(format, run),
+    );
   }
 
   test('polaris runs lists a killed run with its progress', nightly(), async () => {
