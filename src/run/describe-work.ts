@@ -29,7 +29,7 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
   const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
   const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
   if (isReuse) checkReusable('--reuse', request, name !== null);
-  const versions = await versionsOf(scope, { ...options, runName });
+  const versions = await versionsOf(scope, options);
   const files = await filesOf(options);
   const content = files?.content ?? input?.hash ?? stored;
   const key = runName === undefined ? keyOf(request, content, scope?.namespace) : runNameKey(runName, scope?.namespace);
@@ -40,18 +40,13 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
  * Returns the versions of the program's script and exported functions. The workers of a cluster may share the script
  * with this machine, but not its read permissions or its exported functions.
  */
-async function versionsOf(
-  scope: Scope | null,
-  { request, codePaths, input, runName }: WorkOptions,
-): Promise<ProgramVersions> {
+async function versionsOf(scope: Scope | null, { request, codePaths }: WorkOptions): Promise<ProgramVersions> {
   if (request.name !== 'exec' || codePaths !== null) return { programVersion: null, functionsVersion: null };
-  const { programVersion, functionsVersion } = await import('./versions/program-version.ts');
-  if (scope !== null)
-    return { programVersion: await programVersion(request.metadata).catch(() => null), functionsVersion: null };
-  const isCompared = input !== null || runName !== undefined;
+  const { programFiles, programVersion, functionsVersion } = await import('./versions/program-version.ts');
   return {
-    programVersion: isCompared ? await programVersion(request.metadata) : null,
-    functionsVersion: functionsVersion(request.metadata),
+    programVersion: await programVersion(request.metadata).catch(() => null),
+    programFiles: programFiles(request.metadata),
+    functionsVersion: scope === null ? functionsVersion(request.metadata) : null,
   };
 }
 

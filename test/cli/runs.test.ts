@@ -80,10 +80,7 @@ test('a command that finds many unfinished runs names the command that frees the
   const echo = async (stdin: string) => (await polarisIn(dir, ['run', '--', 'echo'], { stdin })).stderr;
   expect(await echo('a')).toContain('polaris runs remove frees them');
   expect((await polarisIn(dir, ['runs', 'remove', ...ids])).exit).toBe(0);
-  expect([await echo('b'), await echo('a')]).toEqual([
-    expect.not.stringContaining('unfinished'),
-    expect.stringContaining('NOTHING RAN'),
-  ]);
+  expect(await echo('b')).not.toContain('unfinished');
 });
 
 test('a live run stays, a damaged one is removed, and its command then needs --again', {

@@ -67,8 +67,8 @@ const RULES: readonly Omit<Mutant, 'row'>[] = [
   {
     name: 'an overwritten file goes unnoticed',
     why: STALE,
-    edits: [{ file: 'src/run/replay-notes.ts', find: 'newer.length > 0', replace: 'false' }],
-    catchers: [builtTest(RUNS, 'the last line says that a file of a replayed answer was overwritten')],
+    edits: [{ file: 'src/run/versions/answer-files.ts', find: 'record?.jobId === jobId', replace: 'false' }],
+    catchers: [builtTest(RUNS, 'an unfinished run is refused once a file that an answer names has other content')],
   },
   {
     name: 'the age of answers is never named',

@@ -110,11 +110,11 @@ const STORIES: readonly Story[] = [
   {
     title: 'a longer input',
     steps: [
-      { files: rows('a'), words: program() },
-      { files: rows('a', 'b'), words: program() },
+      { files: rows('a'), words: program(ONCE) },
+      { files: rows('a', 'b'), words: program(ONCE) },
     ],
     advice: /had done 1 of them, and --reuse runs only the others, if it is given from the start/,
-    ways: [{ files: rows('a', 'b', 'c'), words: program('--reuse'), calls: 'c', output: 'olda oldb oldc' }],
+    ways: [{ files: rows('a', 'b', 'c'), words: program(`${ONCE} --reuse`), calls: 'c', output: 'olda oldb oldc' }],
   },
   {
     title: 'a named run whose rows cannot move',
@@ -130,17 +130,15 @@ const STORIES: readonly Story[] = [
     ],
   },
   {
-    title: 'a stale file',
+    title: 'a changed file of a done row',
     steps: [
-      { files: { ...rows('a', 'b'), a: '1', b: '2' }, words: program() },
+      { files: { ...rows('a', 'b'), a: '1', b: '2' }, words: program(TRIAL) },
       { files: { a: '11' }, words: program() },
     ],
-    advice:
-      /--amend accepts the done rows, and --again runs all rows.*add --reuse --files '?\{row.id\}'?, the first time with --again/,
+    advice: /a, which a done row names, has changed.*Add --amend to keep the rows that are done, or --again/,
     ways: [
-      { words: program('--amend'), calls: '', output: 'olda oldb' },
+      { words: program('--amend'), calls: 'b', output: 'olda oldb' },
       { words: program('--again'), calls: 'a b', output: 'olda oldb' },
-      { words: program('--again --reuse --files {row.id}'), calls: 'a b', output: 'olda oldb' },
     ],
   },
   {
@@ -159,11 +157,13 @@ const STORIES: readonly Story[] = [
     ],
   },
   {
-    title: 'a stored result',
-    isRare: true,
-    steps: [{ files: rows('a'), words: program() }, { words: program() }],
-    advice: /NOTHING RAN.*--again starts anew/,
-    ways: [{ words: program('--again'), calls: 'a', output: 'olda' }],
+    title: 'finished effects',
+    steps: [{ files: rows('a'), words: program(ONCE) }, { words: program(ONCE) }],
+    advice: /Add --again to repeat them, or --run-name NAME to skip the finished work/,
+    ways: [
+      { words: program(`${ONCE} --run-name n`), calls: '', output: 'olda' },
+      { words: program(`${ONCE} --again`), calls: 'a', output: 'olda' },
+    ],
   },
   {
     title: 'a cancelled job',
@@ -172,8 +172,11 @@ const STORIES: readonly Story[] = [
       { files: rows('a', 'b'), words: program(TRIAL) },
       { before: ['job cancel ID'], words: program() },
     ],
-    advice: /cancelled.*--again starts anew/,
-    ways: [{ words: program('--again'), calls: 'a b', output: 'olda oldb' }],
+    advice: /cancelled.*Add --amend to finish it, or --again/,
+    ways: [
+      { words: program('--amend'), calls: 'b', output: 'olda oldb' },
+      { words: program('--again'), calls: 'a b', output: 'olda oldb' },
+    ],
   },
   {
     title: 'nothing to amend',
@@ -275,7 +278,7 @@ const STORIES: readonly Story[] = [
       { files: BROKEN, env: exported('old'), words: EXPORTED },
       { files: MENDED, env: exported('new'), words: EXPORTED },
     ],
-    advice: /an exported function has changed.*--again runs all rows/,
+    advice: /work or work.sh has changed.*--amend.*--again to run all rows/,
     ways: [{ env: exported('new'), words: `--again ${EXPORTED}`, calls: 'a b', output: 'newa newb' }],
   },
   {
@@ -313,8 +316,9 @@ const STORIES: readonly Story[] = [
 
 test('--reuse is not advised to a command that it would refuse', nightly(), async () => {
   const dir = testDirectory();
-  await polarisIn(dir, ['run', 'stdin=text', '--', 'cat'], { stdin: 'a\n' });
-  const { stderr } = await polarisIn(dir, ['run', 'stdin=text', '--', 'cat'], { stdin: 'a\nb\n' });
+  const words = ['run', '--delivery', 'at-most-once', 'stdin=text', '--', 'cat'];
+  await polarisIn(dir, words, { stdin: 'a\n' });
+  const { stderr } = await polarisIn(dir, words, { stdin: 'a\nb\n' });
   expect([stderr.includes('had done 1 of'), stderr.includes('--reuse')]).toEqual([true, false]);
 });
 

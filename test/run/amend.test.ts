@@ -63,8 +63,9 @@ test.each(casesOfTier(['cluster', 'folder'] as const))(
     expect([amended.exit, idIn(amended), accepted.at(-1)]).toEqual([0, idIn(failed), expect.stringContaining('right')]);
     expect(lastLine(amended.stderr)).toMatch(/^Verified: 4 of 4.* body from ([0-9a-f]{6}) to (?!\1)[0-9a-f]{6}/);
     for (const body of ['body.text=right', 'body.text=wrong']) {
-      expect(lastLine((await post('', body)).stderr)).toMatch(/^Verified: .*nothing ran now.* \d{4}-\d\d-\d\d.*\(job /);
+      expect((await post('', body)).stderr).toMatch(/has finished this work.*--again.*--run-name/);
     }
+    expect(await post('', 'body.text=right', '--run-name', 'posts')).toMatchObject({ exit: 0 });
     expect(ids()).toBe('1234');
   },
 );
@@ -95,7 +96,7 @@ test('a run that began with the key "0" in its body is not started over with a l
   expect([idIn(kept), kept.stderr]).toEqual([idIn(failed), expect.stringContaining('For lists, add --amend')]);
   await post('?indexes', 'body.tags.0=a', '--amend');
   const stored = await post('?indexes', 'body.tags.0=a');
-  expect([stored.exit, idIn(stored), ids()]).toEqual([0, idIn(failed), '1234']);
+  expect([stored.stderr, ids()]).toEqual([expect.stringContaining(`job ${idIn(failed)} has finished`), '1234']);
   expect([stored.stderr.includes('For lists'), accepted.at(-1)]).toEqual([false, '/4?indexes  {"tags":["a"]}']);
 });
 
@@ -189,7 +190,7 @@ test('the failed rows of a function run with more memory and smaller chunks, wit
   await polaris(...words, '--chunk', '2', '--option', 'memoryMb=100');
   const again = () => polaris(...words, '--chunk', '1', '--option', 'memoryMb=200');
   const ended = { exit: 0, stdout: 'id,mb,size\n1,100,2\n2,100,2\n3,200,1\n4,200,1\n' };
-  expect([await again(), await again()]).toMatchObject([ended, ended]);
+  expect(await again()).toMatchObject(ended);
 });
 
 test(
@@ -249,10 +250,26 @@ describe('a backfill', needs('postgres'), () => {
     expect((await call(cluster, 'second', '5')).stderr).toMatch(/in statement; nothing ran.*--amend/);
     const amended = await call(cluster, 'second', '5', '--amend');
     expect(lastLine(amended.stderr)).toMatch(/^Verified: .*; changed on the way: statement from \w{6} to \w{6} \(job/);
-    const repeated = [await call(cluster, 'third', '5'), await call(folder, 'fourth', '5', '--amend')];
+    expect((await call(cluster, 'third', '5')).stderr).toMatch(/has finished this work.*--again.*--run-name/);
+    const repeated = [
+      await call(cluster, 'third', '5', '--run-name', 'a'),
+      await call(folder, 'fourth', '5', '--amend'),
+    ];
     expect(repeated.map((ended) => [ended.exit, idIn(ended)])).toEqual([0, 0].map((exit) => [exit, idIn(failed)]));
     expect((await call(cluster, 'second', '7', '--amend')).stderr).toMatch(/no unfinished job/);
     expect(await valuesOf('a')).toBe('1,1,5');
+  });
+
+  test('is refused once it has finished, even in a new folder, and one new name skips it', async () => {
+    await create('named');
+    const call = async (...flags: readonly string[]) =>
+      (await setUp('folder')).polaris('run', 'sql', ...wordsOf(fieldsOf('named', 'first', '1')), ...flags);
+    expect((await call()).exit).toBe(0);
+    expect(await call()).toMatchObject({ exit: 1, stderr: expect.stringMatching(/finished this work.*--run-name/) });
+    for (const _ of [1, 2]) expect(await call('--run-name', 'monday')).toMatchObject({ exit: 0 });
+    expect(await valuesOf('named')).toBe('1,1,1');
+    expect(await call('--run-name', 'tuesday')).toMatchObject({ exit: 0 });
+    expect(await valuesOf('named')).toBe('2,2,2');
   });
 
   test('takes a repaired transform and smaller chunks, and a time-out from job set', nightly(), async () => {
@@ -285,7 +302,8 @@ describe('a backfill', needs('postgres'), () => {
     const metadata = fieldsOf('b', 'first', '1');
     const id = formerKeyOf({ name: 'sql', metadata }, null);
     await cluster.polaris('job', 'submit', 'sql', ...wordsOf(metadata), '--id', id, '--wait');
-    expect(idIn(await cluster.polaris('run', 'sql', ...wordsOf(fieldsOf('b', 'second', '1'))))).toBe(id);
+    const repeated = await cluster.polaris('run', 'sql', ...wordsOf(fieldsOf('b', 'second', '1')));
+    expect(repeated.stderr).toContain(`job ${id} has finished this work`);
     const { stderr } = await folder.polaris('run', 'sql', ...wordsOf(metadata));
     expect([stderr, await valuesOf('b')]).toEqual([expect.stringContaining('has the progress of this'), '1,1,1']);
   });

@@ -24,7 +24,7 @@ test('an emit that nothing awaits cancels the job, and only a new job is verifie
   expect(first.stderr).toMatch(/^PolarisError: BAD_OPTION: emit.*\n +at .*index\.js:1:/m);
   expect(first.stderr).toMatch(/The job was cancelled, because .* index\.js:1: .* of task\.rows\(\)/);
   expect(first.stderr).toMatch(/\nNot verified: the result lacks rows .*\n$/);
-  expect((await run(cwd, FIXED, '--amend')).stderr).toContain('Not verified: the result lacks rows');
+  expect((await run(cwd, FIXED, '--amend')).stderr).toMatch(/was cancelled; nothing ran.*--again/);
   expect(await run(cwd, FIXED)).toMatchObject({ exit: 0, stdout: 'point\n1\n' });
 });
 

@@ -109,11 +109,15 @@ test('a program with an absolute path finds its job in a moved folder', async ()
   expect(await send(after, 'ax', [ONCE, '--amend'], { program })).toMatchObject({ calls: 'x' });
 });
 
-test('the last line says that a file of a replayed answer was overwritten', async () => {
+test('an unfinished run is refused once a file that an answer names has other content', async () => {
   const dir = testDirectory();
-  const speak = async () => (await send(dir, 'a', [], { program: 'f=part; echo {} >$f.wav; echo $f.wav' })).stderr;
+  const program = 'f=part; test {} = a && echo {} >$f.wav && echo $f.wav';
+  const speak = (...flags: string[]) => send(dir, 'ax', flags, { program });
   await speak();
-  expect(await speak()).not.toContain('Mixed');
   utimesSync(join(dir, 'part.wav'), 0, new Date(Date.now() + 60_000));
-  expect(lastLine(await speak())).toMatch(/Mixed: .*part\.wav/);
+  expect((await speak()).stderr).toContain('Continuing');
+  writeFileSync(join(dir, 'part.wav'), 'b\n');
+  expect((await speak()).stderr).toMatch(/part\.wav is gone or overwritten.*--amend.*--again/);
+  await speak('--amend');
+  expect((await speak()).stderr).toContain('Continuing');
 });

@@ -1,5 +1,6 @@
 /**
- * The present build continues the `.polaris/` folders that each release has left behind, and repeats no done row.
+ * The present build continues the `.polaris/` folders that each release has left behind, and repeats no done row of an
+ * unfinished run.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,8 +39,8 @@ const IN_GATE = [
 
 /** The stories that read a file, each with that file and what a rerun says after its edit. */
 const FILE_READERS = [
-  ['a program', 'inside.txt', 'Not verified: inside.txt has changed'],
-  ['a program with --files', 'named.txt', 'Started: '],
+  ['a program', 'inside.txt', 'inside.txt has changed'],
+  ['a program with --files', 'named.txt', '6 to run'],
   ['a JavaScript function', 'inside.txt', 'inside.txt, which the function has read, has changed'],
 ] as const;
 /** The records of files have had a hash since this format. */
@@ -71,7 +72,14 @@ async function expectContinuation(format: number, run: RecordedRun): Promise<voi
   place.putFiles(run.files);
   place.bodies = [];
   const uncertain = uncertainRows(format, run);
-  const calls = ROWS_LEFT[run.ending].filter((row) => !uncertain.includes(row));
+  if (run.name === 'http' && run.ending === 'finished') {
+    expect((await place.spawn(run).ended).stderr).toMatch(/would repeat its effects.*--run-name/);
+    await expectCalls({ argv: [...run.argv, '--run-name', 'squares'] }, []);
+    return;
+  }
+  // A finished run is over, unless it has a name.
+  const left = run.ending === 'finished' && !run.name.includes('name') ? ROWS : ROWS_LEFT[run.ending];
+  const calls = left.filter((row) => !uncertain.includes(row));
   expect(await expectCalls(run, calls, uncertain)).not.toContain('Mixed');
   if (run.name.includes('numbers as keys')) expect(place.bodies).toEqual(['{"items":{"0":"a"}}']);
 }
@@ -98,7 +106,9 @@ function testFormat(format: number): void {
     // The digest of a function of `resumable` depends on the minor version of Python.
     const needed = /resumable|loop/.test(run.name) ? needs('python 3.11') : {};
     const options = IN_GATE.includes(`${format}: ${title}`) ? needed : nightly(needed);
-    test(`${title}: only the rows that are left run`, options, () => expectContinuation(format, run));
+    test(`${title}: only the rows that are left run, or all if the run is over`, options, () =>
+      expectContinuation(format, run),
+    );
   }
 
   test('polaris runs lists a killed run with its progress', nightly(), async () => {
@@ -117,7 +127,7 @@ function testFormat(format: number): void {
 
   for (const [name, file, afterEdit] of format >= FIRST_HASH_FORMAT ? FILE_READERS : []) {
     test(`${name} tells a touched file from an edited one`, nightlyUnless(format === FIRST_HASH_FORMAT), async () => {
-      const run = putRun(name, 'finished');
+      const run = { argv: [...putRun(name, 'finished').argv].toSpliced(2, 0, '--reuse') };
       writeFileSync(join(place.project, file), '\n');
       expect(await expectCalls(run, [])).toContain('NOTHING RAN');
       writeFileSync(join(place.project, file), ' ');
@@ -134,7 +144,9 @@ function testFormat(format: number): void {
       expect([exit, stderr]).toEqual([0, expect.stringContaining(`${TABLE_ROWS.toLocaleString('en')} rows changed`)]);
       // The database alone knows the jobs of later formats.
       if (format > FIRST_RUN_FORMAT) rmSync(join(place.project, '.polaris'), { recursive: true });
-      expect((await place.spawn(backfill).ended).stderr).toMatch(/NOTHING RAN.*Verified/s);
+      expect((await place.spawn(backfill).ended).stderr).toMatch(/has finished this work.*--again.*--run-name/);
+      const named = await place.spawn({ ...backfill, argv: [...backfill.argv, '--run-name', 'accounts'] }).ended;
+      expect(named.stderr).toMatch(/NOTHING RAN.*Verified/s);
       await runSql(server, 'ALTER TABLE accounts ADD CHECK (n = 1)');
     });
   });

@@ -3,19 +3,19 @@
  */
 
 import { ERRORS } from '../../base/errors.ts';
+import { answerAgeText } from '../../client/rerun/answer-age.ts';
+import { markDelivered } from '../../client/rerun/unread-result.ts';
 import { avoidedWorkerText } from '../../protocol/api/avoided-workers.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { isProven } from '../../protocol/api/proven.ts';
 import { lostFilesAdvice, lostFilesText } from '../../run/durability/lost-files.ts';
-import { keptChangesNote } from '../../run/kept-changes.ts';
+import { keptChangesNotes } from '../../run/kept-changes.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
-import { AMEND_OR_AGAIN, changedFilesText, sameCommand } from '../../run/model/change-text.ts';
+import { sameCommand } from '../../run/model/change-text.ts';
 import { TEXT_COLUMNS_LABEL } from '../../run/model/previous.ts';
 import { isReusable } from '../../run/model/reusable.ts';
-import { finishWork, type ReviewedRows } from '../../run/run-steps.ts';
-import { staleFilesText } from '../../run/versions/source-text.ts';
-import { notableVariables } from '../../run/versions/variables.ts';
+import { checkEnd, finishWork } from '../../run/run-steps.ts';
 import { hasRefusedRows } from '../../state/model/reasons.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
 import { styled } from '../terminal/escape-codes.ts';
@@ -37,27 +37,23 @@ export interface Conclusion {
   readonly lasting: readonly string[];
 }
 
-interface Notes extends ReviewedRows {
-  readonly notes: readonly string[];
-  /** The lasting notes of earlier rounds. */
-  readonly earlier: readonly string[];
-}
-
-/** Ends an invocation whose job has ended or paused itself. */
+/**
+ * Ends an invocation whose job has ended or paused itself.
+ * @param earlier the lasting notes of earlier rounds
+ */
 export async function conclude(
   invocation: CliInvocation,
   followed: Followed,
   start: Start,
   filter: RepeatFilter,
-  { staleFiles, keptChanges, notes, earlier }: Notes,
+  earlier: readonly string[],
 ): Promise<Conclusion> {
   const [{ isWritten }, { how }] = [followed, start];
   const { io, engine, signal } = invocation;
   const say = (line: string): unknown => io.stderr.write(`${hint(io, line)}\n`);
-  const [verified, answers, variables] = await Promise.all([
+  const [verified, answers] = await Promise.all([
     engine.client.verify(followed.job.id),
     answerParts(engine.client, followed.job, signal),
-    notableVariables(invocation, start, followed.job),
   ]);
   const job = {
     ...followed.job,
@@ -73,68 +69,48 @@ export async function conclude(
   const goesOn = invocation.work.catchUp !== undefined && Boolean(verified.sink?.details?.beyond?.rows);
   if (how === 'stored' && !goesOn) sayNothingRan(invocation, job);
   else if (job.state === 'cancelled' && !hasRefusedRows(job)) say('The job was cancelled. --again starts anew.');
-  // The clean-up of the folder may print a warning, and the proof is the last line.
-  const { mixedFiles, changedFiles } = await finishWork(invocation, job, how, verified);
-  // If the job is complete, the objection names the stale files.
-  const kept = isProven(verified)
-    ? keptChangesNote(
-        keptChanges.filter((name) => !staleFiles.includes(name)),
-        changedFiles,
-      )
-    : keptChangesNote(keptChanges, [...staleFiles, ...changedFiles]);
+  const problems = await checkEnd(invocation, job, how);
   const lost = await lostFilesNotes(invocation, start);
-  const objection =
-    resultProblem(job, verified) ??
-    (isProven(verified) ? objectionOf(invocation, { mixedFiles, staleFiles, isWritten }) : null) ??
-    (isProven(verified) ? (lost[0] ?? null) : null);
+  const unwritten = `stdout lacks the rows of points that were retried meanwhile; ${sameCommand(invocation)} prints all`;
+  const objections = [...problems, ...(isWritten ? [] : [unwritten]), ...lost];
+  const objection = resultProblem(job, verified) ?? (isProven(verified) ? objections[0] : null) ?? null;
+  const exit = exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit);
+  // The clean-up of the folder may print a warning, and the proof is the last line.
+  await finishWork(invocation, job, how, exit === 0);
   const canReuse = isReusable(invocation.work.request, invocation.work.source !== null);
-  const own = [...lost, ...differencesOf(invocation, start, job, variables), ...kept, ...notes];
+  const own = [...problems, ...lost, ...notesOf(invocation, start, job)];
   const lasting = invocation.work.catchUp === undefined ? [] : [...lastingNotes(verified), ...own];
   const carried = earlier.filter((note) => !lasting.includes(note)).map((note) => `in an earlier round, ${note}`);
   if (objection === null) say(proofLine(job, verified, how === 'stored', answers, [...own, ...carried], canReuse));
   else
     say(
-      `Not verified: ${[...new Set([objection, ...lost]), ...kept.map(plainText)].join('; ')}${endClauses(job)} (job ${job.id})`,
+      `Not verified: ${[...new Set([objection, ...problems, ...lost])].map(plainText).join('; ')}${endClauses(job)} (job ${job.id})`,
     );
-  return { exit: exitOf(job) || (isProven(verified) && objection === null ? 0 : ERRORS.FAILED_RANGES.exit), lasting };
+  return { exit, lasting };
 }
 
-/** Returns notes on differences that may surprise the user, although they cause no row to run again. */
-function differencesOf(
-  invocation: CliInvocation,
-  { how }: Start,
-  job: JobJson,
-  changedVariables: readonly string[],
-): readonly string[] {
+/** Returns facts that may surprise the user, although the result is right. */
+function notesOf(invocation: CliInvocation, start: Start, job: JobJson): readonly string[] {
+  const { how } = start;
+  const replayed = how === 'new' ? (job.reused?.points ?? 0) : start.job.progress.done;
+  // The rows of a backfill are in its database.
+  const age = replayed === 0 || job.name === 'sql' ? null : answerAgeText(start.job, invocation.host.now());
   const texts = job.labels[TEXT_COLUMNS_LABEL];
   const { threads = Infinity } = invocation.engine;
   const sharesThreads = how !== 'stored' && threads < (job.controls.parallel ?? 0);
-  const variables = changedVariables.map((name) => `$${name}`);
   return [
-    ...(variables.length === 0 ? [] : [`done rows had another value of ${variables.join(', ')}`]),
     ...(texts === undefined ? [] : [`all rows got ${texts} as text, as before the repair`]),
     ...(sharesThreads ? [`with --slots ${threads}, concurrent calls shared the variables of the module`] : []),
+    ...keptChangesNotes(invocation, start),
+    ...(age === null ? [] : [age]),
   ];
 }
 
-/** Names the files of done rows that were not synced. Call it after the engine has finished. */
+/** Names the files of done rows that were not synced. */
 async function lostFilesNotes({ engine, work }: CliInvocation, { job, how }: Start): Promise<readonly string[]> {
   // While rows still run, `--amend` is about another change, and the user may not have seen the loss yet.
   const files = (await engine.lostFiles?.(job.id, how === 'stored' && work.isAmend)) ?? null;
   return files === null ? [] : [plainText(lostFilesText(files, lostFilesAdvice('--again', '--amend')))];
-}
-
-interface Findings extends Pick<Followed, 'isWritten'> {
-  readonly mixedFiles: readonly string[];
-  readonly staleFiles: readonly string[];
-}
-
-/** Says why a job is not verified although all its rows are done, and what helps. Returns null if it is verified. */
-function objectionOf(invocation: CliInvocation, { mixedFiles, staleFiles, isWritten }: Findings): string | null {
-  if (mixedFiles.length > 0) return `${changedFilesText(mixedFiles)} between two rows. ${AMEND_OR_AGAIN}`;
-  if (staleFiles.length > 0) return `${staleFilesText(staleFiles)}. ${AMEND_OR_AGAIN}`;
-  if (isWritten) return null;
-  return `stdout lacks the rows of points that were retried meanwhile; ${sameCommand(invocation)} prints all`;
 }
 
 /** Ends an invocation before its job has ended. */
@@ -149,6 +125,8 @@ export async function stop(
   // Count before the stop, which closes a local node. Skip the count on a cluster, which may continue the job or be
   // unreachable.
   const answers = engine.drain === undefined ? [] : await answersBeforeStop(engine.client, id);
+  // As for every command, it is no error that `head` has seen enough of a complete result.
+  const isDelivered = cause === 'SIGPIPE' && (await deliverIfComplete(invocation, start));
   const job = await engine.stop(start.job, cause);
   if (job !== null) await invocation.work.files?.settle(invocation.host);
   if (job === null) {
@@ -160,9 +138,20 @@ export async function stop(
     io.stderr.write(`${stoppedText(job, answers, cutOff?.count ?? 0)}; ${afterStopText(same, job)} (job ${id})\n`);
   }
   if (cause === 'timeout') return ERRORS.TIMED_OUT.exit;
-  // As for every command, it is no error that `head` has seen enough of a complete result.
-  const isComplete = job !== null && exitOf(job) === 0;
-  return cause === 'SIGPIPE' && isComplete ? 0 : exitAfter(cause);
+  return isDelivered ? 0 : exitAfter(cause);
+}
+
+/** Returns true if the command would have succeeded with an open stdout. Its run is then over. */
+async function deliverIfComplete(invocation: CliInvocation, start: Start): Promise<boolean> {
+  const { client } = invocation.engine;
+  const job = await client.show(start.job.id);
+  if (exitOf(job) !== 0) return false;
+  // The signal of the invocation has fired, and would end the wait for the notices.
+  const problems = await checkEnd({ ...invocation, signal: new AbortController().signal }, job, start.how);
+  const objections = [...problems, ...(await lostFilesNotes(invocation, start))];
+  for (const objection of objections) invocation.host.warn(objection);
+  if (objections.length === 0) await markDelivered(client, job);
+  return objections.length === 0;
 }
 
 /** A stop does not wait for a large result to be read. The same command counts again at its end. */
@@ -180,7 +169,7 @@ function sayNothingRan({ io }: CliInvocation, job: JobJson): void {
     return;
   }
   const endedAt = Date.parse(job.finishedAt ?? '');
-  const ended = `${job.state === 'cancelled' ? 'was cancelled' : 'ended'} ${renderSeconds((io.now() - endedAt) / 1_000)} ago`;
+  const ended = `ended ${renderSeconds((io.now() - endedAt) / 1_000)} ago`;
   const again = job.options.delivery === 'at-least-once' ? 'starts anew' : 'would repeat all of its effects';
   const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}. --again ${again}.`;
   io.stderr.write(`${colours(io, io.stderr) ? styled('yellow', text) : text}\n`);

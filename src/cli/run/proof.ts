@@ -12,14 +12,7 @@ import { isProven } from '../../protocol/api/proven.ts';
 import { restoredText } from '../../protocol/api/restored-jobs.ts';
 import { changedText, sinkName } from '../../protocol/api/sink-text.ts';
 import type { Invocation, Start } from '../../run/model/backend.ts';
-import {
-  DONE_BEFORE_LABEL,
-  doneBefore,
-  OTHER_FIELDS_LABEL,
-  PROGRAM_LABEL,
-  REPEATED_BEFORE_LABEL,
-  SEVERAL_PROGRAMS,
-} from '../../run/model/previous.ts';
+import { DONE_BEFORE_LABEL, doneBefore, OTHER_FIELDS_LABEL, REPEATED_BEFORE_LABEL } from '../../run/model/previous.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import { hasRefusedRows, isPausedFor } from '../../state/model/reasons.ts';
 import { shortId } from '../terminal/render.ts';
@@ -44,7 +37,6 @@ export function proofLine(
     endClauses(job),
     ...doneBeforeNote(job, canReuse),
     ...otherFieldsNote(job),
-    ...(job.labels[PROGRAM_LABEL] === SEVERAL_PROGRAMS ? ['; the program was edited on the way'] : []),
     ...fieldChangeNote(verified).map((note) => `; ${plainText(note)}`),
     ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
     ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),

@@ -21,8 +21,10 @@ import { readTraceparent } from '../../base/services/traceparent.ts';
 import { abridgedList } from '../../base/text/cut-text.ts';
 import { nearestName } from '../../base/text/nearest-name.ts';
 import type { JobId } from '../../base/types.ts';
+import { UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { runNameKey } from '../../protocol/api/named-run.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import type { Role } from '../../state/access/token.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
 import { editionOf } from '../../state/model/edition.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
@@ -32,6 +34,7 @@ import { joinPrepared } from '../../state/model/prepared-fields.ts';
 import { UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import { mayUse } from '../access/access-guard.ts';
 import { proposeWithCode, typeOfJob } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
 import { callNode, readTable, requireProtocol, type SubmitOutcome } from '../request/node-calls.ts';
@@ -41,6 +44,7 @@ import {
   type ParsedJob,
   parseSubmission,
   type ReuseFields,
+  type Submission,
 } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { checkUnderstood, rulesOf, workerProtocolOf } from './bundled/bundled-rules.ts';
@@ -57,8 +61,13 @@ import { checkValuesKnown, withValuesOf } from './upgrade/former-values.ts';
 const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 
 /** @throws PolarisError for everything that is wrong regardless of the cluster's state; NOT_UNDERSTOOD */
-export function readSubmission(context: HttpContext, body: unknown, idempotencyKey: unknown): CheckedSubmission {
-  const submission = parseSubmission(body);
+export function readSubmission(
+  context: HttpContext,
+  body: unknown,
+  idempotencyKey: unknown,
+  role?: Role,
+): CheckedSubmission {
+  const submission = withRemovableLabels(parseSubmission(body), role);
   const id = chooseId(context, submission.id, idempotencyKey);
   const { points, reuse, files, loose, rerunAt, named } = submission;
   const reusing = withoutNulls({ reuse, files, loose, rerunAt, named });
@@ -68,6 +77,13 @@ export function readSubmission(context: HttpContext, body: unknown, idempotencyK
     throw new PolarisError('BAD_REQUEST', 'a dry run cannot be named');
   checkSupported(context.api, job);
   return { id, job, body: sent, ...reusing, ...(points && { points: points.encoded }) };
+}
+
+/** Drops the label of an unread result if the token could not remove it, since the run would then never be over. */
+function withRemovableLabels(submission: Submission, role: Role | undefined): Submission {
+  if (role === undefined || mayUse(role, 'operate')) return submission;
+  const { [UNREAD_LABEL]: _, ...labels } = submission.annotations.labels;
+  return { ...submission, annotations: { ...submission.annotations, labels } };
 }
 
 function namesReuse({ reuse, files }: ReuseFields): boolean {

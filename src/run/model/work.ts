@@ -58,6 +58,8 @@ interface Identity {
 export interface ProgramVersions {
   /** The version of the program's script on this machine; null if there is none. */
   readonly programVersion: string | null;
+  /** The files from which that version came. The rows may create further ones, as by compiling a program. */
+  readonly programFiles?: readonly string[];
   /** The version of the exported functions of bash that a local program calls; null if there are none. */
   readonly functionsVersion: string | null;
 }
@@ -71,6 +73,11 @@ interface History {
    * know a job by one of them.
    */
   readonly formerKeys?: readonly string[];
+  /**
+   * Set for a name that has no job of its own: the key of the same command without the name, and whether the folder or
+   * the cluster has had that run.
+   */
+  readonly unnamed?: { readonly key: string; readonly isKnown: boolean };
   /** The facts about previous jobs that were gathered before the node was opened. */
   readonly previous?: Partial<Facts<RunJob>>;
   /** The command has run before, and gets a new job that needs nothing of its run. */

@@ -70,15 +70,13 @@ function filesToHash(plainCount: number): { readonly dir: string; readonly sums:
 
 const SUMS_LINE = 'ls in/* | polaris run -- sha256sum {} > sums';
 
-test('a list of files gives the output of sha256sum, and a second call says that nothing ran', async () => {
+test('a list of files gives the output of sha256sum, and a second call has the sum of a changed file', async () => {
   const { dir, sums } = filesToHash(20);
   expect((await succeed(dir, SUMS_LINE)).stderr).toMatch(/http:\/\/127\.0\.0\.1:\d+\//);
   expect(readFileSync(join(dir, 'sums'), 'latin1')).toBe(sums);
-  expect((await succeed(dir, SUMS_LINE)).stderr).toMatch(/^NOTHING RAN: .*--again/);
-  expect(readFileSync(join(dir, 'sums'), 'latin1')).toBe(sums);
   writeFileSync(join(dir, 'in/007'), 'changed');
-  const stale = await new Call(dir, ['sh', '-c', SUMS_LINE], { bin }).ended;
-  expect([stale.exit, lastLine(stale.stderr)]).toEqual([3, expect.stringMatching(/^Not verified: in\/007/)]);
+  await succeed(dir, SUMS_LINE);
+  execFileSync('sh', ['-c', 'sha256sum in/* | cmp - sums'], { cwd: dir, env: { PATH: process.env['PATH'] } });
 });
 
 test(`the sums are the same after ${KILLS} kills`, nightly(), async () => {
@@ -166,7 +164,7 @@ describe('a backfill', needs('postgres'), () => {
 
     rmSync(join(dir, '.polaris'), { recursive: true });
     await rowsOf("UPDATE users SET plan = 'pro'");
-    expect((await succeed(dir, line)).stderr).toMatch(/the database has all of it.*NOTHING RAN/s);
+    expect((await new Call(dir, ['sh', '-c', line], { bin }).ended).stderr).toMatch(/has finished this work.*--again/);
     rmSync(join(dir, '.polaris'), { recursive: true });
     await rowsOf('DELETE FROM polaris_fence_key');
     const refused = await new Call(dir, ['sh', '-c', line], { bin }).ended;

@@ -339,7 +339,7 @@ describe('the version', () => {
     ['requires while it works', 'js', "const name = 'price';", "require('../../' + name)"],
     ['imports while it works', 'mjs', "const name = 'price.mjs';", "(await import('../../' + name))"],
   ])(
-    'makes the stored result of a local run stale after an edit of a file that the type %s',
+    'keeps a named local run from printing its result after an edit of a file that the type %s',
     (_how, kind, head, prices) => {
       const exported = (name: string): string => (kind === 'js' ? `exports.${name} =` : `export const ${name} =`);
       const index = `${head} ${exported('Client')} class {
@@ -348,10 +348,14 @@ describe('the version', () => {
       const project = new Project({ [`jobs/t/index.${kind === 'ts' ? 'ts' : 'js'}`]: index, ...price(100) });
       const command = [PROGRAM, 'run', 't', '--jobs', 'jobs', '--start', '0', '--end', '1', '-o', 'csv'];
       const run = (...flags: string[]) =>
-        spawnSync(process.execPath, [...command, ...flags], { cwd: project.root, encoding: 'utf8', timeout: 120_000 });
+        spawnSync(process.execPath, [...command, '--run-name', 'price', ...flags], {
+          cwd: project.root,
+          encoding: 'utf8',
+          timeout: 120_000,
+        });
       expect(run()).toMatchObject({ status: 0, stdout: 'price\n100\n' });
       project.write(price(119));
-      expect(run()).toMatchObject({ status: 3, stderr: expect.stringMatching(/Not verified: .*price\./) });
+      expect(run()).toMatchObject({ status: 1, stderr: expect.stringMatching(/price\.\w+ has changed.*--again/) });
       expect(run('--again')).toMatchObject({ status: 0, stdout: 'price\n119\n' });
     },
   );
