@@ -42,7 +42,7 @@ test('a repair after a spot check keeps the rows and the options of its job', as
 
 test('the last line names a changed command line for as long as its answers are reused', nightly(), async () => {
   const dir = testDirectory();
-  const note = /Verified: .*; reused rows may have had another command \(/;
+  const note = /Verified: .*; reused rows were kept from a job with another command \(/;
   await send(dir, 'ax', [], { program: 'true --lang de' });
   expect(await send(dir, 'ab', ['--amend'], { program: 'true --lang fr' })).toMatchObject(ran('b', note));
   expect(await send(dir, 'abc', ['--reuse'], { program: 'true --lang fr' })).toMatchObject(ran('c', note));

@@ -128,13 +128,13 @@ function doneBeforeNote(job: JobJson, canReuse: boolean): readonly string[] {
   const mayHaveOtherTypes = job.code !== undefined && before.rows === job.progress.total;
   const advice = isOfRows && canReuse && before.isReusable && !mayHaveOtherTypes ? ', which --reuse leaves out' : '';
   return [
-    `; but job ${shortId(plainText(before.job))} had done ${countOf(before.rows)} of these ${isOfRows ? 'rows' : 'points'} before${advice}`,
+    `; job ${shortId(plainText(before.job))} had done ${countOf(before.rows)} of these ${isOfRows ? 'rows' : 'points'} before${advice}`,
   ];
 }
 
 function otherFieldsNote({ labels, reused }: JobJson): readonly string[] {
   const fields = labels[OTHER_FIELDS_LABEL];
-  return fields === undefined || !reused?.points ? [] : [`; reused rows may have had another ${plainText(fields)}`];
+  return fields === undefined || !reused?.points ? [] : [`; reused rows were kept from a job with another ${plainText(fields)}`];
 }
 
 function codeText({ versions = [], codeChange }: JobJson): string | null {
