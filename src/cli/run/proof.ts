@@ -134,7 +134,9 @@ function doneBeforeNote(job: JobJson, canReuse: boolean): readonly string[] {
 
 function otherFieldsNote({ labels, reused }: JobJson): readonly string[] {
   const fields = labels[OTHER_FIELDS_LABEL];
-  return fields === undefined || !reused?.points ? [] : [`; reused rows were kept from a job with another ${plainText(fields)}`];
+  return fields === undefined || !reused?.points
+    ? []
+    : [`; reused rows were kept from a job with another ${plainText(fields)}`];
 }
 
 function codeText({ versions = [], codeChange }: JobJson): string | null {

@@ -22,7 +22,7 @@ from .code.archive import Archive, Path, Source, pack
 from .code.sending import with_code
 from .errors import PolarisError, _ignoring, error_in, range_text
 from .events import follow
-from .results import follow_result, _whole_or_part
+from .results import _whole_or_part, follow_result
 from .tagged import pack_params
 from .transport import SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes
 from .types import Job
