@@ -2,8 +2,11 @@
  * Reads Parquet from untrusted sources, a few thousand rows at a time.
  *
  * Memory holds the current page of each column and one batch, however large the row groups are. Values are copied
- * between buffers. parquet-wasm is not used for reading: it loads whole row groups into at most 4 GiB, and a trap in
- * its streams ends the process.
+ * between buffers.
+ *
+ * None of the three bundled libraries can replace this reader (docs/internals/measurements.md#parquet-readers).
+ * parquet-wasm, even as a stream, and hyparquet take several times the size of a row group in memory. DuckDB needs
+ * little memory, but refuses some valid files and silently rounds decimals of more than 38 digits.
  *
  * Invariant: row groups do not overlap, so the decompressed size is bounded by the size of the file.
  */
