@@ -2,7 +2,7 @@
  * Writing Parquet: joined row groups, statistics, failures of the library, and what other programs read.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DuckDBInstance } from '@duckdb/node-api';
@@ -98,6 +98,20 @@ test('pyarrow finds the rows of each row group', needs('pandas'), async () => {
   const code = 'print(file.metadata.num_rows, file.read_row_group(15).to_pylist()[-1])';
   expect(pyarrow(await saved(await sixteenGroups()), code)).toBe(`${16 * PARQUET_GROUP_ROWS} {'n': 15, 't': '15'}`);
 });
+
+test.each(['1.0', '2.0'])(
+  'a page of version %s with a checksum is refused after a flipped bit',
+  needs('pandas'),
+  async (version) => {
+    const path = await saved(await write(tableOf({ word: { type: new Utf8(), values: ['apple', 'pear'] } }).batch));
+    const options = `compression='none', use_dictionary=False, write_statistics=False, data_page_version='${version}'`;
+    pyarrow(path, `pq.write_table(file.read(), sys.argv[1], write_page_checksum=True, ${options})`);
+    const bytes = await readFile(path);
+    expect(await valuesOfAll(read(bytes))).toEqual([['apple', 'pear']]);
+    bytes[bytes.indexOf('pear')]! ^= 1;
+    await expect(valuesOfAll(read(bytes))).rejects.toThrow(/BAD_DATA.*checksum/);
+  },
+);
 
 const EXTREMES = tableOf({
   u32: { type: new Uint32(), values: [1, 2 ** 32 - 1, null] },

@@ -3,6 +3,7 @@
  *
  * hyparquet decodes the header. Every count and length in it is checked against the column and the size of the page.
  */
+import { crc32 } from 'node:zlib';
 import type { ColumnMetaData, PageHeader } from 'hyparquet';
 import { parquetHeader } from 'hyparquet/src/column.js';
 import { decompress } from './block-codecs.ts';
@@ -67,6 +68,9 @@ export class PageDecoder {
 
   /** @param slotsMax Values that the column still needs. @returns null for a page without values of the column. */
   decode(page: Uint8Array, header: PageHeader, slotsMax: number): DecodedPage | null {
+    // The checksum is optional, and is stored as a signed integer.
+    if (header.crc !== undefined && crc32(page) !== header.crc >>> 0)
+      throw new Error('a page does not match its checksum');
     switch (header.type) {
       case 'DICTIONARY_PAGE':
         this.#dictionaryPage(page, header);
