@@ -23,6 +23,8 @@ export const SINCE = {
   editions: 14,
   /** A job stores the fields that its Master has changed before the start. */
   preparedFields: 14,
+  /** The keys of a job's metadata keep their order. A leader of 0.7.0 would take a repeated submit for another job. */
+  keyOrder: 14,
 } as const;
 
 /**

@@ -23,12 +23,12 @@ import {
   Utf8,
   Vector,
 } from 'apache-arrow';
-import { classOf } from '../base/collections/object-kinds.ts';
+import { classOf, isRecord } from '../base/collections/object-kinds.ts';
 import { PolarisError } from '../base/errors.ts';
 import { SCHEMA_DEPTH_MAX } from '../base/limits.ts';
 import { dataOf } from '../data/arrow/column-builder.ts';
 import { structOf, type Value } from '../data/arrow/column-values.ts';
-import { isRecord, isTable, type TableLike } from './table-like.ts';
+import { type Columns, isTable } from './table-like.ts';
 
 const LEAVES = {
   number: Float64,
@@ -47,7 +47,7 @@ type Kind = keyof typeof LEAVES | 'list' | 'object';
  *
  * @throws PolarisError BAD_DATA
  */
-export function tableOf(given: TableLike): Table {
+export function tableOf(given: Table | Columns): Table {
   if (isTable(given)) return given;
   const columns = Object.entries(given);
   if (columns.length === 0) throw new PolarisError('BAD_DATA', 'a table needs at least one column');

@@ -485,7 +485,7 @@ export class PolarisClient {
     options: Partial<Controls & Settings>,
     metadata?: { readonly [field: string]: Json },
   ): Promise<JobJson> {
-    checkExact(metadata);
+    checkExact({ metadata });
     const hasOptions = metadata === undefined || Object.keys(options).length > 0;
     const body = { ...(hasOptions && { options }), ...(metadata && { metadata }) };
     return this.#submitter.warned(this.#api.send<JobJson>('PATCH', jobPath(id), { body }));
@@ -641,7 +641,7 @@ export class PolarisClient {
     schedule: ScheduleRequest | CodeSchedule,
     options: ReportOptions = {},
   ): Promise<ScheduleJson> {
-    checkExact(schedule.job?.metadata);
+    checkExact(schedule.job ?? {});
     const put = (body: object) =>
       this.#submitter.warned(this.#api.send<ScheduleJson>('PUT', schedulePath(key), { body }));
     if (schedule.job?.code === undefined) return put(schedule);
@@ -823,10 +823,10 @@ export class PolarisClient {
   // The methods below use apache-arrow, which is loaded by their first call.
 
   /**
-   * Stores an Arrow table, or columns such as `{ id: [1, 2] }`, as the dataset `name`.
+   * Stores rows, columns such as `{ id: [1, 2] }`, or an Arrow table as the dataset `name`.
    *
    * ```ts
-   * await client.store('users', { id: [1, 2], email: ['a@example.com', 'b@example.com'] });
+   * await client.store('users', [{ id: 1, email: 'a@example.com' }, { id: 2, email: 'b@example.com' }]);
    * ```
    *
    * @throws PolarisError BAD_DATA if there are no columns or their lengths differ; DATASET_CONFLICT with `ifVersion`

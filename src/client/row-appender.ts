@@ -6,7 +6,7 @@
  * Loaded on demand, because it needs Arrow.
  */
 
-import { type Data, type Field, type RecordBatch, Schema } from 'apache-arrow';
+import { type Data, type Field, type RecordBatch, Schema, type Table } from 'apache-arrow';
 import { assert } from '../base/assert.ts';
 import { GroupCollector, type GroupLimits } from '../base/async/group-collector.ts';
 import type { PolarisError } from '../base/errors.ts';
@@ -23,7 +23,7 @@ import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { AppendJson } from '../protocol/api/streams.ts';
 import { tableOf } from './plain-table.ts';
 import { isMisfit, StreamProducer } from './stream-producer.ts';
-import type { TableLike } from './table-like.ts';
+import type { Columns } from './table-like.ts';
 import { asPolarisError } from './transport/answers.ts';
 import type { Api } from './transport/api.ts';
 
@@ -48,7 +48,7 @@ export class RowAppender {
   }
 
   /** @throws PolarisError BAD_DATA, OVERLOADED, and what the cluster answers */
-  async append(stream: string, given: TableLike): Promise<AppendJson> {
+  async append(stream: string, given: Table | Columns): Promise<AppendJson> {
     // Nothing is awaited before the rows are queued, so no call overtakes another.
     const table = tableOf(given);
     const schema = nullableSchema(plainSchema(table.schema));

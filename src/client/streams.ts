@@ -86,11 +86,11 @@ export class Streams {
   /**
    * Appends rows and resolves with their numbers once they are durable. The first append creates the stream. Rows that
    * are appended at the same time share a request, so do not await one call before the next if there are many; they
-   * keep the order of the calls. Plain columns are copied by the call; the buffers of an Arrow table must stay as they
+   * keep the order of the calls. Plain rows and columns are copied by the call; the buffers of an Arrow table must stay as they
    * are until it has settled.
    *
    * ```ts
-   * const { start } = await client.streams.append('orders', { article: ['pen'], quantity: [3] });
+   * const { start } = await client.streams.append('orders', [{ article: 'pen', quantity: 3 }]);
    * ```
    *
    * @throws PolarisError BAD_SCHEMA for other columns, STREAM_SEALED, STREAM_FULL; OUTCOME_UNKNOWN, TIMED_OUT or

@@ -3,7 +3,10 @@
  */
 
 import type { Table } from 'apache-arrow';
-import { classOf } from '../base/collections/object-kinds.ts';
+import { deepCopy } from '../base/collections/deep-copy.ts';
+import { className, classOf, isRecord } from '../base/collections/object-kinds.ts';
+import { PolarisError } from '../base/errors.ts';
+import { COLUMNS_MAX } from '../base/limits.ts';
 
 /**
  * Columns of equal length by name, such as `{ id: [1, 2] }`. Numbers become float64, bigints int64 and strings utf8.
@@ -12,34 +15,47 @@ export interface Columns {
   readonly [column: string]: readonly unknown[] | (ArrayBufferView & { readonly length: number });
 }
 
-/** An Arrow table or plain columns. */
-export type TableLike = Table | Columns;
+/** An Arrow table, plain columns, or rows such as `[{ id: 1 }, { id: 2 }]`. A key that a row lacks is null. */
+export type TableLike = Table | Columns | Iterable<object>;
 
 /** Detects a table by its methods, since the program may use another copy of apache-arrow with different classes. */
 export function isTable(given: TableLike): given is Table {
-  return typeof (given as Partial<Table>).getChild === 'function';
+  // An array of plain values throws if a member of Arrow is read.
+  return !Array.isArray(given) && typeof (given as Partial<Table>).getChild === 'function';
 }
 
-/** Whether the content of an object is in its properties. An instance without any has it in private fields. */
-export function isRecord(value: object): boolean {
-  if (classOf(value) !== 'Object' || Symbol.iterator in value) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === null || Object.getPrototypeOf(prototype) === null || Object.keys(value).length > 0;
-}
-
-/** Returns a deep copy of plain columns. An Arrow table is not copied. */
-export function copyOfColumns(given: TableLike): TableLike {
+/**
+ * Returns a deep copy of plain columns or rows, as columns. An Arrow table is not copied.
+ * @throws PolarisError BAD_DATA
+ */
+export function copyOfColumns(given: TableLike): Table | Columns {
   if (isTable(given)) return given;
-  return Object.fromEntries(Object.entries(given).map(([name, column]) => [name, copyOf(column)])) as Columns;
+  if (Symbol.asyncIterator in given)
+    throw new PolarisError('BAD_DATA', 'the rows are an async iterable: collect them in an array first');
+  if (Symbol.iterator in given) return columnsOf(given as Iterable<unknown>);
+  return Object.fromEntries(Object.entries(given).map(([name, column]) => [name, deepCopy(column)]));
 }
 
-/** Copies deeply without `structuredClone`, which would copy the whole buffer behind a view. */
-function copyOf(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map(copyOf);
-  // The `slice` of a Buffer does not copy.
-  if (ArrayBuffer.isView(value) && 'length' in value) return Uint8Array.prototype.slice.call(value);
-  if (value instanceof Date) return new Date(value);
-  if (!isRecord(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, copyOf(field)]));
+/** Copies each row before it takes the next one, since a generator may reuse its row. */
+function columnsOf(rows: Iterable<unknown>): Columns {
+  const columns = new Map<string, unknown[]>();
+  let count = 0;
+  for (const row of rows) {
+    for (const [name, value] of Object.entries(checkedRow(row, count))) {
+      if (!columns.has(name) && columns.set(name, []).size > COLUMNS_MAX)
+        throw new PolarisError('BAD_DATA', `the rows have more than ${COLUMNS_MAX} different keys`);
+      columns.get(name)![count] = deepCopy(value);
+    }
+    count += 1;
+  }
+  for (const column of columns.values()) column.length = count;
+  return Object.fromEntries(columns);
+}
+
+function checkedRow(row: unknown, index: number): object {
+  const isObject = typeof row === 'object' && row !== null;
+  // A Row is an object in an Arrow table.
+  if (isObject && (isRecord(row) || classOf(row) === 'Row')) return row;
+  const found = isObject ? `an object of ${className(row)}` : row == null ? String(row) : `a ${typeof row}`;
+  throw new PolarisError('BAD_DATA', `row ${index} is ${found}; a row is an object such as { id: 7 }`);
 }

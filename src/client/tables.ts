@@ -2,13 +2,13 @@
  * Stores Arrow tables as datasets. apache-arrow is loaded by the first call.
  */
 
-import type { RecordBatch } from 'apache-arrow';
+import type { RecordBatch, Table } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import { CLIENT_SEND_TRIES_MIN, TABLES_PER_REQUEST_MAX } from '../base/limits.ts';
 import type { DatasetJson, TableResult, TableResults } from '../protocol/api/datasets.ts';
 import { MEDIA_TYPES, TABLES_TYPE } from '../protocol/api/media-types.ts';
 import type { Datasets, KeepOptions } from './datasets.ts';
-import type { TableLike } from './table-like.ts';
+import { type Columns, copyOfColumns, type TableLike } from './table-like.ts';
 import { asPolarisError, errorIn } from './transport/answers.ts';
 import type { Retries } from './transport/retries.ts';
 import { Upload } from './transport/upload.ts';
@@ -41,7 +41,7 @@ export async function storeTable(
   table: TableLike,
   { name = crypto.randomUUID(), ...options }: StoreOptions,
 ): Promise<DatasetJson> {
-  return datasets.put(name, await streamOf(table), {
+  return datasets.put(name, await streamOf(copyOfColumns(table)), {
     ...options,
     contentType: MEDIA_TYPES.arrow,
   });
@@ -54,8 +54,18 @@ export async function storeTables(
 ): Promise<ReadonlyMap<string, DatasetJson>> {
   const entries: [string, TableLike][] = tables instanceof Map ? [...tables] : Object.entries(tables);
   const outcome = { stored: new Map<string, DatasetJson>(), failed: new Map<string, PolarisError>() };
-  const sized: SizedTable[] = [];
+  // All tables are copied before the first wait, since the caller may change them afterwards.
+  const copies = new Map<string, Table | Columns>();
   for (const [name, table] of entries) {
+    try {
+      copies.set(name, copyOfColumns(table));
+    } catch (thrown) {
+      outcome.failed.set(name, asPolarisError(thrown));
+    }
+  }
+  const sized: SizedTable[] = [];
+  for (const [name, table] of copies) {
+    copies.delete(name);
     try {
       sized.push(await sizedTable(name, table));
     } catch (thrown) {
@@ -70,7 +80,7 @@ export async function storeTables(
 }
 
 /** Returns a function that encodes the table as an Arrow IPC stream. @throws PolarisError BAD_DATA */
-async function streamOf(given: TableLike): Promise<() => AsyncIterable<Uint8Array>> {
+async function streamOf(given: Table | Columns): Promise<() => AsyncIterable<Uint8Array>> {
   const [{ tableOf }, { writeArrowStream }, { plainSchema }, { nullableIn, plainBatch }] = await Promise.all([
     import('./plain-table.ts'),
     import('../data/arrow/arrow-stream.ts'),
@@ -90,7 +100,7 @@ async function streamOf(given: TableLike): Promise<() => AsyncIterable<Uint8Arra
  * The length precedes each table in the request. The table is encoded twice for that, because buffering it would double
  * the memory.
  */
-async function sizedTable(name: string, table: TableLike): Promise<SizedTable> {
+async function sizedTable(name: string, table: Table | Columns): Promise<SizedTable> {
   const open = await streamOf(table);
   let bytes = 0;
   for await (const chunk of open()) bytes += chunk.length;

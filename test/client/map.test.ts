@@ -48,6 +48,16 @@ test('each item has one answer, in order, also if that is nothing or a list; a f
   });
 });
 
+test('params keep the order of their keys, and a call with another order does not get the former answers', async () => {
+  const code = join(
+    project({ 'first.js': 'export default (_, { params }) => Object.keys(params.rules)[0];' }),
+    'first.js',
+  );
+  const firstOf = (rules: Record<string, number>) => collect(connect().map(code, [1], { params: { rules } }));
+  expect(await firstOf({ b: 1, a: 2 })).toEqual({ answers: ['b'] });
+  expect(await firstOf({ a: 2, b: 1 })).toEqual({ answers: ['a'] });
+});
+
 test('a failed item throws with its input after the answers before it, and the same call runs only that item again', async () => {
   const folder = project({
     broken: '',

@@ -13,6 +13,23 @@ class Hidden {
   }
 }
 
+test('rows become columns, each row as it was when it was taken, and a missing key is null', () => {
+  function* rows() {
+    const row = { id: 1, tags: ['a'] };
+    yield row;
+    row.tags.push('b');
+    yield Object.assign(row, { id: 2 });
+    yield { note: 'last' };
+  }
+  expect(batchValues(tableOf(copyOfColumns(rows())).batches[0]!)).toEqual([
+    [1, 2, null],
+    [['a'], ['a', 'b'], null],
+    [null, null, 'last'],
+  ]);
+  expect(() => copyOfColumns([{ id: 1 }, [2]])).toThrow('row 1 is an object of Array; a row is an object');
+  expect(() => copyOfColumns((async function* () {})() as never)).toThrow('async iterable');
+});
+
 test.each(['a', 1.5, true, -(2n ** 63n)])('undefined beside %s is null', (value) => {
   expect(stored([value, undefined, null])).toEqual([value, null, null]);
 });

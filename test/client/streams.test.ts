@@ -62,7 +62,7 @@ describe('append', () => {
     expect(await numbersOf()).toEqual([0, 1, 2, 3, 4]);
   });
 
-  test.each([{ line: 'pen' }, { n: 1 }, { n: null }, [{ n: 1 }]])('refuses %j, which is no columns', async (rows) => {
+  test.each([{ line: 'pen' }, { n: 1 }, { n: null }])('refuses %j, which is no columns', async (rows) => {
     await expect(client.streams.append('numbers', rows as never)).rejects.toThrow('is not a list');
   });
 

@@ -790,7 +790,14 @@ const EDITION_LOG: Log = [
     stamp: null,
     codeStamp: CODE_FROM,
     at: AT + 91,
-    spec: spec(EDITION_JOB, { name: './resize', code: EDITION_CODE, start: 0, end: 100, edition: 14 }),
+    spec: spec(EDITION_JOB, {
+      name: './resize',
+      code: EDITION_CODE,
+      start: 0,
+      end: 100,
+      edition: 14,
+      keepsKeyOrder: true,
+    }),
   },
 ];
 

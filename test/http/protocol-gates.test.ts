@@ -93,6 +93,27 @@ test('a job type that would get Arrow without asking for it is refused during a 
   ]);
 });
 
+test('keys are sorted during a roll and keep their order after it, and a repeated submit ignores their order', async () => {
+  const node = new FakeNode();
+  node.types = [{ ...node.types[0]!, name: 'rules', metadataSchema: null }];
+  const ask = serve(node);
+  const submit = async (id: string, rules: object) => {
+    const { status } = await ask('POST', '/v1/jobs', { id, name: 'rules', start: 0, end: 1, metadata: { rules } });
+    return [status, node.pen.table.job(id)?.spec.metadata];
+  };
+  const [during, after] = [crypto.randomUUID(), crypto.randomUUID()];
+  const [sorted, given] = ['{"rules":{"a":2,"b":1}}', '{"rules":{"b":1,"a":2}}'];
+
+  beforeNewestVersion(node);
+  expect(await submit(during, { b: 1, a: 2 })).toEqual([201, sorted]);
+
+  node.refusalBefore = () => null;
+  expect(await submit(during, { b: 1, a: 2 })).toEqual([200, sorted]);
+  expect(await submit(after, { b: 1, a: 2 })).toEqual([201, given]);
+  expect(await submit(after, { a: 2, b: 1 })).toEqual([200, given]);
+  expect(await submit(after, { a: 1, b: 2 })).toEqual([409, given]);
+});
+
 test('a new route waits for its version', async () => {
   const route = ROUTES.find(({ method, url }) => method === 'GET' && url === '/v1/schedules');
   override(must(route, 'schedules are listed'), { since: PROTOCOL });

@@ -252,7 +252,7 @@ test.each([new Set([1]), new Map(), new Date(0)])('the metadata of a plan is ref
       return { start: 0, end: 1, metadata: { nested: [value] } as Loose };
     }
   }
-  await expect(runJobType({ Client: emitting({ n: 1 }), Master }, {})).rejects.toThrow('metadata of the plan is JSON');
+  await expect(runJobType({ Client: emitting({ n: 1 }), Master }, {})).rejects.toThrow('in the plan, metadata.');
 });
 
 test('strings of digits in a table and numbers in the input get a warning', async () => {

@@ -11,7 +11,7 @@ import type { CliIo } from '../../src/cli/terminal/io.ts';
 import { plan } from '../../src/client/rerun/planner.ts';
 import { changesKeyMode, type FieldKind, type Fields, fieldDifferences } from '../../src/protocol/api/job-fields.ts';
 import type { FailedJson, JobJson } from '../../src/protocol/api/jobs.ts';
-import { amendableFields, fieldsToSet, requestedChanges } from '../../src/run/model/amendments.ts';
+import { amendableFields, fieldsToSet, reorderedFields, requestedChanges } from '../../src/run/model/amendments.ts';
 import type { Backend } from '../../src/run/model/backend.ts';
 import { keyOf } from '../../src/run/model/identity.ts';
 import type { Work } from '../../src/run/model/work.ts';
@@ -82,6 +82,35 @@ test('a command sets what it has anew, and leaves what `job set` has changed', (
   const job = jobOf({ submittedMetadata: POST, metadata: { ...POST, body: 2, headers: { ...POST.headers, A: 'b' } } });
   const wishes = requestedChanges(job, { name: 'http', metadata: { ...POST, headers: { Authorization: 'new' } } });
   expect(fieldsToSet(job, wishes)).toEqual({ headers: { Authorization: 'new', A: 'b' } });
+});
+
+describe('the order of keys', () => {
+  const metadata = { chunk: 2, env: { B: '1', A: '2' }, params: { rules: { long: 1, any: 2 }, model: 'a' } };
+  const job = jobOf({ name: './score.js', metadata, keepsKeyOrder: true });
+  const withParams = (params: Fields) => ({ name: job.name, metadata: { ...metadata, params } });
+  const reordered = withParams({ rules: { any: 2, long: 1 }, model: 'a' });
+
+  test('is a change inside a field, though the key of the run stays', () => {
+    expect(keyOf(reordered, null)).toBe(keyOf(withParams(metadata.params), null));
+    expect(reorderedFields(job, reordered)).toEqual(['params.rules']);
+    expect(reorderedFields(job, withParams({ model: 'a', rules: metadata.params.rules }))).toEqual(['params']);
+  });
+
+  test('is no change among the fields or the variables, or for a job whose keys were sorted', () => {
+    const moved = { params: metadata.params, env: { A: '2', B: '1' }, chunk: 2 };
+    expect(reorderedFields(job, { name: job.name, metadata: moved })).toEqual([]);
+    expect(reorderedFields(jobOf({ name: job.name, metadata }), reordered)).toEqual([]);
+  });
+
+  test.each([reordered, withParams({ first: 1, ...metadata.params })])(
+    'is that of the command after --amend: case %#',
+    (request) => {
+      const fields = fieldsToSet(job, requestedChanges(job, request), request.metadata);
+      const amended = { ...job, submittedMetadata: metadata, metadata: { ...metadata, ...fields } };
+      expect(JSON.stringify(fields['params'])).toBe(JSON.stringify(request.metadata.params));
+      expect(requestedChanges(amended, request)).toEqual([]);
+    },
+  );
 });
 
 describe('the keys that 0.1.0 (protocol 7) has made', () => {

@@ -67,7 +67,7 @@ export function masterJobOf(world: World, prng: Prng, plan: MasterJobPlan): JobS
     namespace: 'default',
     ...(plan.broadcasts && { awaits: 'tables', broadcasts: true }),
     ...(concurrency !== undefined && { concurrency }),
-    ...(plan.hasEdition && { edition: EDITION }),
+    ...(plan.hasEdition && { edition: EDITION, keepsKeyOrder: true }),
   };
 }
 

@@ -93,6 +93,7 @@ export class StartClient {
       ...{ end: awaits === 'plan' ? UNPLANNED.end : prng.integer(0, 60), metadata: '{"size":1}', options },
       ...{ exposure: 'window', overseen: true, input: null, inputName: null, collects: false },
       ...{ namespace: 'default', awaits },
+      ...(this.#jobs.length % 2 === 0 && { keepsKeyOrder: true }),
     };
     // Half of the jobs may end with failed points, after which their metadata can still change.
     const poison = new Set(spec.id < '8' ? POISON : []);

@@ -140,8 +140,9 @@ export class SimStarts {
     const job = this.#jobs.get(id);
     if (job === undefined) return;
     job.metadata = { ...job.metadata, ...JSON.parse(fields) };
-    const expected = canonicalJson(JSON.parse(JSON.stringify(job.metadata)));
-    const found = this.#table.job(id)?.spec.metadata;
+    const { metadata: found, keepsKeyOrder } = this.#table.job(id)?.spec ?? {};
+    const given = JSON.stringify(job.metadata);
+    const expected = keepsKeyOrder ? given : canonicalJson(JSON.parse(given));
     expectThat(found === expected, () => `job ${id} has the metadata ${found}, not ${expected}`);
   }
 }

@@ -5,6 +5,9 @@
  * A mapper may return its own row, which the script then changes or looks up. So such an answer is replayed with the
  * live row, and not with a copy. A plain row also gets the fields that it had then, since mappers often fill it in.
  *
+ * Tagged JSON cannot replace V8's format here: an answer stays on its machine and replaces the mapper's own value, so
+ * it may have cycles, a RegExp or an ArrayBuffer, and up to 1 GiB, which is more than a string holds.
+ *
  * Invariant: an answer is only encoded if it is decoded with the same classes and fields.
  */
 import { deserialize, serialize } from 'node:v8';

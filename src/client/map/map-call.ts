@@ -10,6 +10,7 @@ import { derivedId } from '../../base/ids/derived-id.ts';
 import type { Json } from '../../base/types.ts';
 import type { Match } from '../../jobtype/calls/answer-matching.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
+import { digestedText } from '../../jobtype/code/map-values.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { FailuresJson, JobJson, RangeJson } from '../../protocol/api/jobs.ts';
 import type { CompareRequest, ComparisonJson } from '../../protocol/api/reuse.ts';
@@ -146,6 +147,6 @@ export function hasLabels(labels: Labels): (job: JobJson) => boolean {
 
 export function itemsDigest({ items }: MapCall, prefix = ''): string {
   const hash = createHash('sha256').update(prefix);
-  for (const item of items) hash.update(`\n${item}`);
+  for (const item of items) hash.update(`\n${digestedText(item)}`);
   return hash.digest('hex').slice(0, 32);
 }

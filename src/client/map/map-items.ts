@@ -38,8 +38,7 @@ export async function* mapItems(
     ...(params && { params }),
     ...(python && { python }),
   };
-  // Check strictly: items keep their types, so a caller expects the same of params.
-  checkExact(metadata, ['metadata'], true);
+  checkExact({ metadata });
   const code = await archiveFor(source, async () => ({ metadata }));
   const { kind, label } = code.manifest;
   if (kind !== 'function' && kind !== 'python') throw badCode(`map needs a function, and ${label} is a folder`);

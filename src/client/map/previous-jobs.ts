@@ -22,6 +22,7 @@ import {
   PREVIOUS_LABEL,
   workLabel,
 } from './map-call.ts';
+import { orderChanges } from './order-changes.ts';
 
 /** Maximum jobs of a call to list. Beside the latest job, only those that run or are set aside matter. */
 const CALLS_SEEN = 20;
@@ -173,8 +174,8 @@ function otherCall(call: MapCall, latest: JobJson | undefined): KnownJob | undef
   return knownJob(latest, fieldChanges(call, latest));
 }
 
-function codeChanges({ code }: MapCall, job: JobJson): Change[] {
-  return hasOtherCode(job, code) ? [{ kind: 'code' }] : [];
+function codeChanges({ code, metadata }: MapCall, job: JobJson): Change[] {
+  return [...(hasOtherCode(job, code) ? [{ kind: 'code' } as const] : []), ...orderChanges(job, metadata)];
 }
 
 function fieldChanges({ metadata, options }: MapCall, job: JobJson): Change[] {

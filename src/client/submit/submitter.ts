@@ -40,7 +40,7 @@ export class Submitter {
     request: SubmitRequest | WithCode<SubmitRequest>,
     options: TraceOptions & ReportOptions,
   ): Promise<JobJson> {
-    checkExact(request.metadata);
+    checkExact(request);
     const id = request.id ?? crypto.randomUUID();
     const { code, ...job } = await jobWithArchive(request);
     const isPlanned = job.start === undefined && job.points === undefined && job.input === undefined;
@@ -60,7 +60,7 @@ export class Submitter {
     requests: readonly (SubmitRequest | WithCode<SubmitRequest>)[],
     trace: TraceOptions,
   ): Promise<readonly SubmitResult[]> {
-    for (const [at, { metadata }] of requests.entries()) checkExact(metadata, [`jobs.${at}.metadata`]);
+    for (const [at, request] of requests.entries()) checkExact(request, `jobs.${at}.metadata`);
     const archived = await jobsWithArchives(requests);
     const jobs = archived.map((job) => ({ ...job, id: job.id ?? crypto.randomUUID() }));
     const results: SubmitResult[] = [];

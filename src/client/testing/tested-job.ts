@@ -16,6 +16,8 @@ import { UNPLANNED } from '../../state/model/spec-changes.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { typeInfo } from '../../worker/jobhost/node/type-loader.ts';
 import type { WorkOrder } from '../../worker/jobhost/thread/task/task-state.ts';
+import { checkExact } from '../submit/exact-metadata.ts';
+import { copyOfColumns } from '../table-like.ts';
 import type { TestedSecrets } from './tested-secrets.ts';
 
 /** A row as a plain object: `{ email: 'a@example.com' }`. */
@@ -38,7 +40,7 @@ export interface TestedJob {
     /** Only for pipelines. Default: the policy of the class. */
     readonly checkpoints?: Checkpoints | null;
   };
-  /** The dataset that the job would read: row p belongs to point p. Plain objects need equal keys. */
+  /** The dataset that the job would read: row p belongs to point p. */
   readonly input?: Table | readonly Row[];
   /** The rows that `plan` and `broadcastTables` of the Master name, such as `prices` or `ID.result`. */
   readonly datasets?: Readonly<Record<string, Table | readonly Row[]>>;
@@ -66,6 +68,7 @@ export async function checkedOptions(
   description: Description,
   { metadata, options }: TestedJob,
 ): Promise<TestedOptions> {
+  checkExact({ metadata });
   // A request is JSON, in which undefined fields are absent.
   const body: unknown = JSON.parse(JSON.stringify({ name: TESTED, metadata, options }));
   const type = typeInfo(description, { name: TESTED, hash: '' });
@@ -91,11 +94,9 @@ export function rangeOf({ start = 0, end }: Pick<TestedJob, 'start' | 'end'>, ro
 export async function tableOf(input: TestedJob['input']): Promise<Table | null> {
   if (input === undefined) return null;
   if (!isRows(input)) return input;
-  const [first] = input;
-  if (first === undefined) throw new PolarisError('BAD_DATA', 'the input has no row');
-  const { tableFromArrays } = await import('apache-arrow');
-  const columns = Object.keys(first).map((name) => [name, input.map((row) => row[name] ?? null)] as const);
-  return tableFromArrays(Object.fromEntries(columns) as unknown as Parameters<typeof tableFromArrays>[0]);
+  if (input.length === 0) throw new PolarisError('BAD_DATA', 'the input has no row');
+  const columns = copyOfColumns(input);
+  return (await import('../plain-table.ts')).tableOf(columns);
 }
 
 function isRows(input: Table | readonly Row[]): input is readonly Row[] {

@@ -13,7 +13,6 @@ import { tableRows } from '../../data/rows/original-rows.ts';
 import { type ExportedType, hasPlainMaster } from '../../jobtype/exported-type.ts';
 import type { Batches, CollectingJob, PlannedJob, StartingJob } from '../../jobtype/master.ts';
 import { droppedText } from '../../protocol/api/dropped-text.ts';
-import { codeHasPlainValues } from '../../state/model/edition.ts';
 import { plannedRange } from '../../state/model/planned-range.ts';
 import type { Prepared } from '../../state/model/prepared-fields.ts';
 import type { MetadataFields } from '../../state/model/spec-changes.ts';
@@ -78,7 +77,7 @@ export async function planOf(
   const rows = async (name: string): Promise<number> => (await dataset(name)).numRows;
   const planning = { ...context, metadata: job.metadata ?? {}, datasets: { rows } };
   const made = (await preparer.call('plan', (master) => planWithoutSecrets(master, planning, mask))) ?? undefined;
-  if (codeHasPlainValues(exported.declared, NEW_JOB)) checkPlainMetadata(made?.metadata);
+  checkPlainMetadata(made?.metadata);
   const { inputRows, ...rest } = typeof made === 'object' && made !== null ? made : { inputRows: undefined };
   const planned = inputRows === undefined ? null : await storedRows(inputRows);
   const plan = checkedPlan(TESTED, { plan: inputRows === undefined ? made : rest, hasRows: planned !== null });

@@ -3,6 +3,9 @@
  * numbers and objects are written as in JSON. Every other value is an array that begins with a tag. An object that
  * occurs several times gets a number, by which its later occurrences refer to it.
  *
+ * This is the encoding of stored values. A Master's state is too large for one text, so piece-writer.ts frames its
+ * containers, and writes all other values with these tags.
+ *
  * The text is stored, so a tag never changes its meaning. The formats of V8 and msgpackr cannot serve: the first
  * depends on the version of Node.js, and the second changes `-0`, lone surrogates and the key `__proto__`.
  */

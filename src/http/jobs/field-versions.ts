@@ -9,13 +9,14 @@ import type { Json } from '../../base/types.ts';
 import {
   type FieldDifference,
   fieldDifferences,
+  isReordering,
   judgesAnswers,
   maskedAt,
   withoutCredentials,
 } from '../../protocol/api/job-fields.ts';
 import type { VerifyJson } from '../../protocol/api/jobs.ts';
 import { isFunction } from '../../state/model/job-code.ts';
-import { canonicalJson } from '../../state/model/job-spec.ts';
+import { canonicalJson, orderedJson } from '../../state/model/job-spec.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { rulesOf } from './bundled/bundled-rules.ts';
 
@@ -27,17 +28,19 @@ export function fieldChangesOf(spec: JobSpec): Pick<VerifyJson, 'fieldChanges'> 
   const { name, metadata, submittedMetadata, isOwnType, code } = spec;
   const isProven = isFunction(code) || rulesOf({ name, isBundled: isOwnType !== true }).provesFields === true;
   if (submittedMetadata === undefined || !isProven) return {};
-  const fieldChanges = fieldDifferences(name, JSON.parse(submittedMetadata), JSON.parse(metadata))
+  const fieldChanges = fieldDifferences(name, JSON.parse(submittedMetadata), JSON.parse(metadata), spec.keepsKeyOrder)
     .filter((one) => one.kind === 'work' || one.kind === 'tokens' || judgesAnswers(one))
     .map((difference) => ({ field: difference.path.join('.'), ...versionsOf(difference) }));
   return fieldChanges.length === 0 ? {} : { fieldChanges };
 }
 
-function versionsOf({ path, kind, before, after }: FieldDifference): { first: string; last: string } {
+function versionsOf(difference: FieldDifference): { first: string; last: string } {
+  const { path, kind, before, after } = difference;
+  const textOf = isReordering(difference) ? orderedJson : canonicalJson;
   const versionOf = (value: Json | undefined, token: string): string => {
     if (value === undefined) return 'none';
     if (kind === 'tokens') return token;
-    const text = canonicalJson(maskedAt(path, withoutCredentials(value)) ?? null);
+    const text = textOf(maskedAt(path, withoutCredentials(value)) ?? null);
     return createHash('sha256').update(text).digest('hex').slice(0, VERSION_DIGITS);
   };
   return { first: versionOf(before, 'one token'), last: versionOf(after, 'another token') };

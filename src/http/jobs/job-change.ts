@@ -10,7 +10,7 @@ import type { JobId, Json } from '../../base/types.ts';
 import type { CodeReferenceJson } from '../../protocol/api/code.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { StampedCode } from '../../state/model/job-code.ts';
-import { canonicalJson } from '../../state/model/job-spec.ts';
+import { orderedJson } from '../../state/model/job-spec.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec, Settings } from '../../state/model/job-types.ts';
@@ -83,7 +83,7 @@ async function checkedChange(
     const shown = clipText(fixed, SHOWN_LENGTH_MAX);
     throw new PolarisError('BAD_OPTION', `${shown} cannot change after the submit; ${others} can${hint}`);
   }
-  const fields = canonicalJson(changes);
+  const fields = orderedJson(changes);
   const changed = withFields(spec, fields);
   // A new field may need a right that the job did not.
   if (token !== undefined) checkJobChange(token, changed, api);

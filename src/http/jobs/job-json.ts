@@ -12,6 +12,7 @@ import { isoTime } from '../../base/text/iso-time.ts';
 import type { JobId, Range } from '../../base/types.ts';
 import { earlyEndText } from '../../protocol/api/early-end-text.ts';
 import { flawTexts } from '../../protocol/api/end-texts.ts';
+import { hasKeyOrder } from '../../protocol/api/job-fields.ts';
 import type {
   BacklogJson,
   BottleneckJson,
@@ -70,8 +71,8 @@ interface JobContext {
 }
 
 export function jobJson(job: JobView, context: JobContext): JobJson {
-  const { id, name, start, metadata, input, inputName, stream, options, namespace, traceparent = null } = job.spec;
-  const { awaits, submittedMetadata, code, reuses, files, continuedBy, named, restored } = job.spec;
+  const { id, name, start, input, inputName, stream, options, namespace, traceparent = null } = job.spec;
+  const { awaits, code, reuses, files, continuedBy, named, restored } = job.spec;
   const versions = versionsIn(versionRanges(job));
   const selection = selectionOf(job.spec);
   return {
@@ -86,8 +87,7 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     end: job.end,
     ...(selection !== null && { points: shownPoints(selection) }),
     ...(awaits === 'plan' && { awaitsPlan: true as const }),
-    metadata: JSON.parse(metadata),
-    ...(submittedMetadata !== undefined && { submittedMetadata: JSON.parse(submittedMetadata) }),
+    ...metadataJson(job.spec),
     input: input === null ? null : { dataset: inputName, handle: input },
     ...(job.spec.tables && { tables: job.spec.tables }),
     ...(stream !== undefined && { stream: { name: inputName ?? '', sealed: !job.isOpenEnded } }),
@@ -125,6 +125,17 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     startedAt: job.startedAt === null ? null : isoTime(job.startedAt),
     finishedAt: job.finishedAt === null ? null : isoTime(job.finishedAt),
     ...(namespace === DEFAULT_NAMESPACE ? {} : { namespace }),
+  };
+}
+
+function metadataJson(spec: JobView['spec']): Pick<JobJson, 'metadata' | 'submittedMetadata' | 'keepsKeyOrder'> {
+  const metadata = JSON.parse(spec.metadata);
+  const submitted = spec.submittedMetadata === undefined ? undefined : JSON.parse(spec.submittedMetadata);
+  const fields = [metadata, submitted].flatMap((one) => Object.values<JobJson['metadata']>(one ?? {}));
+  return {
+    metadata,
+    ...(submitted !== undefined && { submittedMetadata: submitted }),
+    ...(spec.keepsKeyOrder === true && fields.some(hasKeyOrder) && { keepsKeyOrder: true as const }),
   };
 }
 

@@ -25,6 +25,7 @@ import { runNameKey } from '../../protocol/api/named-run.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
 import { editionOf } from '../../state/model/edition.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec, ScheduledSpec, StartStep } from '../../state/model/job-types.ts';
 import { offersPipeline } from '../../state/model/pipelines.ts';
@@ -220,9 +221,11 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   }
   const workerProtocol = workerProtocolOf(type, metadata) ?? workerProtocolOfEdition({ ...spec, ...edition }, type);
   const storesFields = id !== null && context.api.refusalBefore(SINCE.preparedFields) === null;
+  const keepsKeyOrder = context.api.refusalBefore(SINCE.keyOrder) === null;
   const { namespace } = context;
   return {
     ...typed,
+    ...(keepsKeyOrder ? { keepsKeyOrder } : { metadata: canonicalJson(metadata) }),
     ...(storesFields && joinPrepared(job.preparedFields)),
     ...points,
     ...edition,

@@ -7,7 +7,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { METADATA_BYTES_MAX } from '../../base/limits.ts';
 import { EACH_MISTAKES } from '../../jobtype/work-mistakes.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
-import { canonicalJson } from '../../state/model/job-spec.ts';
+import { orderedJson } from '../../state/model/job-spec.ts';
 import { exposureOf, type JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { fillOptions, submittedOptions } from '../../state/model/options.ts';
@@ -37,12 +37,12 @@ type TypedSpec = CheckedJob['spec'] &
 /** @throws PolarisError METADATA_TOO_LARGE, BAD_METADATA, BAD_OPTION */
 export function checkJob(job: ParsedJob): CheckedJob {
   const { name, options, ...rest } = job;
-  const text = canonicalJson(job.metadata);
+  const text = orderedJson(job.metadata);
   const bytes = Buffer.byteLength(text);
   if (bytes > METADATA_BYTES_MAX) {
     throw new PolarisError(
       'METADATA_TOO_LARGE',
-      `metadata has ${bytes} bytes as canonical JSON, and may have ${METADATA_BYTES_MAX}`,
+      `metadata has ${bytes} bytes as JSON, and may have ${METADATA_BYTES_MAX}`,
     );
   }
   const spec = { name, metadata: text, options: fillOptions(options) };

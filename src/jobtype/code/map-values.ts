@@ -5,12 +5,37 @@
  * What JSON lacks is an object with one key, its tag: `{"$bytes": "AQI="}`. The Python client has the same tags.
  * Objects of the user's classes become their JSON. Python may put long values into the column `buffers`, and refer to
  * them (polarisd/_buffers.py).
+ *
+ * Tagged JSON (data/rows/tagged-json.ts) cannot replace this encoding: Python has types that it lacks, and the digest
+ * by which a rerun finds its job is that of this text.
  */
-import { className, isRecord } from '../../base/collections/object-kinds.ts';
+import { className, classOf, isRecord } from '../../base/collections/object-kinds.ts';
+
+const TYPED_ARRAYS = new Map<string, { from(items: never): unknown }>(
+  [
+    Int8Array,
+    Uint8ClampedArray,
+    Int16Array,
+    Uint16Array,
+    Int32Array,
+    Uint32Array,
+    Float32Array,
+    Float64Array,
+    BigInt64Array,
+    BigUint64Array,
+  ].map((type) => [type.name, type]),
+);
+/** Matches the text of a typed array. Its items have no brackets, and inside a string the quotes would be escaped. */
+const TYPED_ARRAY_TEXT = /\{"\$labelled":\[(\[[^\]]*\]),\{"array":"\w+"\}\]\}/g;
 
 /** @throws TypeError for a value that is not data, such as a function */
 export function encodeValue(value: unknown): string {
   return JSON.stringify(encoded(value, []));
+}
+
+/** Returns the text of an item for its digest, to which a typed array is the list of its numbers. */
+export function digestedText(text: string): string {
+  return text.includes('{"array":') ? text.replace(TYPED_ARRAY_TEXT, '$1') : text;
 }
 
 /** A value whose long parts are raw bytes. A table stores it as its text, so the buffers need a column of their own. */
@@ -65,7 +90,9 @@ function encodedObject(value: object, inner: (item: unknown) => unknown): unknow
   if (value instanceof Uint8Array) return { $bytes: Buffer.from(value).toString('base64') };
   if (value instanceof Set) return { $set: Array.from(value, inner) };
   if (value instanceof Map) return { $map: Array.from(value, inner) };
-  if (ArrayBuffer.isView(value) && Symbol.iterator in value) return Array.from(value as Iterable<unknown>, inner);
+  // Python, and workers that do not know the label, get a list.
+  if (ArrayBuffer.isView(value) && Symbol.iterator in value)
+    return { $labelled: [Array.from(value as Iterable<unknown>, inner), { array: classOf(value) }] };
   if ('toJSON' in value && typeof value.toJSON === 'function') return inner(value.toJSON());
   if (!isRecord(value)) throw new TypeError(`a value of the class ${className(value)} is not data; convert it`);
   const entries = Object.entries(value).map(([key, item]) => [key, inner(item)] as const);
@@ -111,8 +138,10 @@ function untagged(tag: string, content: unknown): unknown {
     case '$set':
     case '$frozenset':
       return new Set(content as unknown[]);
-    case '$labelled':
-      return (content as readonly unknown[])[0];
+    case '$labelled': {
+      const [value, label] = content as [never, { readonly array?: string } | null];
+      return TYPED_ARRAYS.get(label?.array ?? '')?.from(value) ?? value;
+    }
     case '$numpy':
       return (content as readonly unknown[])[1];
     case '$map':

@@ -46,16 +46,31 @@ const ACCESS_PARAMETER = /^(?:(?:ssl)?password|connect[_-]timeout)=/;
 /**
  * The fields that differ, in the order of their names. A password that a cluster has masked in `before` counts as
  * unchanged, but a masked token counts as changed, since nothing shows that the account is the same.
+ *
+ * @param keepsKeyOrder whether `before` has its keys as they were given, so that another order inside a field is a
+ *   difference. The order of the fields themselves, of headers and of variables never is.
  */
-export function fieldDifferences(type: string, before: Json, after: Json): readonly FieldDifference[] {
+export function fieldDifferences(
+  type: string,
+  before: Json,
+  after: Json,
+  keepsKeyOrder = false,
+): readonly FieldDifference[] {
   const differences: FieldDifference[] = [];
   const compare = (path: FieldPath, old: Json | undefined, now: Json | undefined): void => {
-    if (textOf(old) === textOf(now) || (type === 'sql' && path.join('.') === 'planned')) return;
+    const isEqual = keepsKeyOrder ? JSON.stringify(old) === JSON.stringify(now) : textOf(old) === textOf(now);
+    if (isEqual || (type === 'sql' && path.join('.') === 'planned')) return;
     // A backfill that gains or loses its service is another kind of job.
     const isGroup = path.length === 0 || (GROUPS.includes(path.join('.')) && (path.at(-1) !== 'http' || (old && now)));
     if (isGroup && isFields(old ?? {}) && isFields(now ?? {})) {
       const names = new Set([...Object.keys(old ?? {}), ...Object.keys(now ?? {})]);
       for (const name of [...names].sort()) compare([...path, name], partOf(old, [name]), partOf(now, [name]));
+      if (keepsKeyOrder && path.join('.') === 'params' && hasMovedKeys(old, now))
+        differences.push({ path, kind: 'work', before: old, after: now });
+      return;
+    }
+    if (textOf(old) === textOf(now)) {
+      differences.push({ path, kind: isTuning(type, path) ? 'tuning' : 'work', before: old, after: now });
       return;
     }
     const kind = kindOf(type, path, old, now);
@@ -65,6 +80,25 @@ export function fieldDifferences(type: string, before: Json, after: Json): reado
   };
   compare([], before, after);
   return differences;
+}
+
+/** Whether the keys that both objects have are in another order. */
+function hasMovedKeys(before: Json | undefined, after: Json | undefined): boolean {
+  const common = (one: Json | undefined, other: Json | undefined): string =>
+    JSON.stringify(Object.keys(one ?? {}).filter((name) => partOf(other, [name]) !== undefined));
+  return common(before, after) !== common(after, before);
+}
+
+/** Whether only the order of keys differs. */
+export function isReordering({ before, after }: FieldDifference): boolean {
+  return textOf(before) === textOf(after);
+}
+
+/** Whether the value has an object with several keys. */
+export function hasKeyOrder(value: Json): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  const parts: readonly Json[] = Object.values(value);
+  return (isFields(value) && parts.length > 1) || parts.some(hasKeyOrder);
 }
 
 function kindOf(type: string, path: FieldPath, before: Json | undefined, after: Json | undefined): FieldKind {

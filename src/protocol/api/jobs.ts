@@ -102,6 +102,11 @@ export interface JobJson {
   /** Present if a plan or a change has replaced the metadata of the submit. */
   readonly submittedMetadata?: Json;
   /**
+   * Present if a field has an object with several keys, and these are in the order in which they were given. A job that
+   * 0.7.0 or earlier has stored has them sorted.
+   */
+  readonly keepsKeyOrder?: true;
+  /**
    * Warnings about a password in the request, or from the preflight, if any. Only in the answer to a submit or a
    * change.
    */

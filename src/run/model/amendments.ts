@@ -13,6 +13,7 @@ import {
   type Fields,
   fieldDifferences,
   isFields,
+  isReordering,
   isTuning,
   partOf,
   resizesChunks,
@@ -62,7 +63,7 @@ export function differencesOf(job: JobJson, { name, metadata = {} }: SubmitReque
  */
 function compareFields(job: JobJson, before: Json, after: Json): readonly FieldDifference[] {
   const mayResize = (isFunction(job.code) || job.name === 'sql') && isContinuable(job);
-  return fieldDifferences(job.name, before, after).map((one) =>
+  return fieldDifferences(job.name, before, after, job.keepsKeyOrder).map((one) =>
     mayResize && resizesChunks(one) ? { ...one, kind: 'tuning' } : one,
   );
 }
@@ -78,6 +79,13 @@ export function requestedChanges(job: JobJson, request: SubmitRequest): readonly
   return differencesOf(job, request).filter(
     ({ path, kind }) => paths.has(path.join('.')) || (kind === 'work' && isOtherWork),
   );
+}
+
+/** Returns the names of the changes of a command with the job's key. That key ignores the order inside a field. */
+export function reorderedFields(job: JobJson, request: SubmitRequest): readonly string[] {
+  const sinceSubmit = compareFields(job, job.submittedMetadata ?? job.metadata, request.metadata ?? {});
+  const isReordered = sinceSubmit.some((one) => needsConsent(one) && isReordering(one));
+  return isReordered ? namesOf(requestedChanges(job, request).filter(needsConsent)) : [];
 }
 
 /** Returns the tuning fields that the job keeps although the command leaves them out. */
@@ -108,8 +116,13 @@ export function amendableFields({ name, code }: JobJson): readonly string[] {
 }
 
 /** The argument of `set`: whole fields of the top level, with null for those that are removed. */
-export function fieldsToSet({ metadata }: JobJson, differences: readonly FieldDifference[]): Fields {
-  const changed = differences.reduce<Json | undefined>((all, { path, after }) => withPart(all, path, after), metadata);
+export function fieldsToSet({ metadata }: JobJson, differences: readonly FieldDifference[], wanted: Json = {}): Fields {
+  const patched = differences.reduce<Json | undefined>((all, { path, after }) => withPart(all, path, after), metadata);
+  // A new param takes the place that it has in the command, or the next command would find another order.
+  const params = partOf(patched, ['params']);
+  const names = Object.keys(partOf(wanted, ['params']) ?? {});
+  const inOrder = Object.entries(params ?? {}).sort(([one], [other]) => names.indexOf(one) - names.indexOf(other));
+  const changed = isFields(params) ? withPart(patched, ['params'], Object.fromEntries(inOrder)) : patched;
   return Object.fromEntries(differences.map(({ path: [field = ''] }) => [field, partOf(changed, [field]) ?? null]));
 }
 

@@ -19,7 +19,7 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import { quotesRefusedToken } from '../../state/model/reasons.ts';
 import { RunFolder } from '../folder/run-folder.ts';
-import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
+import { differencesOf, isAmendable, namesOf, needsConsent, reorderedFields } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
 import {
@@ -47,6 +47,7 @@ export async function ownJob({ scope }: Backend, work: Work, job: JobJson): Prom
     ...(await codeChanges(work, stored)),
     ...flagged('shell-function', former !== undefined && version !== null && former !== version),
     ...named('shell', misreadSyntax(work, stored)),
+    ...named('fields', reorderedFields(job, work.request)),
     ...deliveryChange(work, job),
   ]);
 }
@@ -55,7 +56,7 @@ export async function jobOfOtherInput(backend: Backend, work: Work, stored: Stor
   const { job } = stored;
   const differences = differencesOf(job, work.request).filter(needsConsent);
   const fixed = differences.filter((one) => one.kind === 'work' && !isAmendable(job, one));
-  const amended = fieldDifferences(job.name, job.submittedMetadata ?? job.metadata, job.metadata);
+  const amended = fieldDifferences(job.name, job.submittedMetadata ?? job.metadata, job.metadata, job.keepsKeyOrder);
   return runJob(stored, [
     ...named('fixed-fields', namesOf(fixed)),
     ...(await fieldChanges(

@@ -52,7 +52,7 @@ export async function changeFields({ host, backend, engine, work }: Invocation, 
   if (changed.length === 0) return;
   const fields = plainText(namesOf(changed).join(', '));
   try {
-    host.forwardWarnings(await engine.client.set(job.id, {}, fieldsToSet(job, changed)));
+    host.forwardWarnings(await engine.client.set(job.id, {}, fieldsToSet(job, changed, request.metadata)));
     host.notify(`Job ${job.id} has the new ${fields} for the rows that are left.`);
   } catch (thrown) {
     // The job needs an approval, or its type does not allow the change.

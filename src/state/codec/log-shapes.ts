@@ -505,6 +505,7 @@ export const codeStamp = since(7, optional(natural), undefined);
 
 export const preparedFields = optionalSince(14, list(text(1, PREPARED_FIELD_LENGTH_MAX), PREPARED_FIELDS_MAX));
 export const edition = optionalSince(14, natural);
+const keepsKeyOrder = optionalSince(14, oneOf(true));
 
 const confirms = since(7, optional(bit), undefined);
 
@@ -523,7 +524,15 @@ const starting: Fields<Pick<JobSpec, 'awaits' | 'workerProtocol' | 'isOwnType'>>
 const work: Fields<
   Omit<
     ScheduledSpec,
-    'partitions' | 'routing' | 'confirms' | 'code' | 'broadcasts' | 'concurrency' | 'edition' | keyof typeof starting
+    | 'partitions'
+    | 'routing'
+    | 'confirms'
+    | 'code'
+    | 'broadcasts'
+    | 'concurrency'
+    | 'edition'
+    | 'keepsKeyOrder'
+    | keyof typeof starting
   >
 > = {
   name: typeName,
@@ -608,6 +617,7 @@ export const jobSpec = checked(
     concurrency,
     edition,
     preparedFields,
+    keepsKeyOrder,
   }),
   (spec) => workComplaint(spec) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );
@@ -667,6 +677,7 @@ export const scheduleSpec = checked(
         broadcasts,
         concurrency,
         edition,
+        keepsKeyOrder,
       }),
       (spec) => {
         // A schedule cannot have a fixed input, because each of its jobs plans its own.

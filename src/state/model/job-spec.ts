@@ -2,12 +2,13 @@
  * Equality of job specifications, for idempotent submits.
  *
  * A client that got no response submits again with the same id. Whether that is the same job must not depend on the
- * order of keys or on 1.0 instead of 1, so metadata is stored as canonical JSON (RFC 8785), and defaults are filled in
- * before options are compared.
+ * order of keys or on 1.0 instead of 1, so metadata is compared as canonical JSON (RFC 8785), and defaults are filled in
+ * before options are compared. It is stored with its keys in the given order, on which job code may depend.
  */
 
 import canonicalize from 'canonicalize';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { orNull } from '../../base/failures/or-null.ts';
 import { sameHandle } from '../../base/tables/handle.ts';
 import type { Json } from '../../base/types.ts';
 import type { JobSpec } from './job-types.ts';
@@ -28,6 +29,12 @@ export function canonicalJson(value: Json): string {
   return text;
 }
 
+/** Like `canonicalJson`, with the same errors and the same length, but the keys keep their order. */
+export function orderedJson(value: Json): string {
+  canonicalJson(value);
+  return JSON.stringify(value);
+}
+
 /** Returns true if both specifications describe the same submit. Later changes to metadata and settings are ignored. */
 export function sameSpec(left: JobSpec, right: JobSpec): boolean {
   return (
@@ -35,7 +42,7 @@ export function sameSpec(left: JobSpec, right: JobSpec): boolean {
     left.name === right.name &&
     left.start === right.start &&
     left.end === right.end &&
-    (left.submittedMetadata ?? left.metadata) === (right.submittedMetadata ?? right.metadata) &&
+    sameMetadata(left, right) &&
     left.exposure === right.exposure &&
     left.overseen === right.overseen &&
     sameHandle(left.input, right.input) &&
@@ -48,6 +55,13 @@ export function sameSpec(left: JobSpec, right: JobSpec): boolean {
     samePoints(left.points, right.points) &&
     sameOptions(submittedOptions(left), submittedOptions(right))
   );
+}
+
+function sameMetadata(left: JobSpec, right: JobSpec): boolean {
+  const [one, other] = [left.submittedMetadata ?? left.metadata, right.submittedMetadata ?? right.metadata];
+  if (one === other) return true;
+  const mayDifferInOrder = left.keepsKeyOrder === true || right.keepsKeyOrder === true;
+  return mayDifferInOrder && orNull(() => canonicalJson(JSON.parse(one)) === canonicalJson(JSON.parse(other))) === true;
 }
 
 /** After a job's code was changed, a repeated submit matches with either the original or the current version. */

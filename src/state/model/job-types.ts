@@ -193,8 +193,10 @@ export interface JobSpec {
   readonly name: string;
   readonly start: Point;
   readonly end: Point;
-  /** Canonical JSON text (RFC 8785) of an object. */
+  /** JSON text of an object (job-spec.ts). */
   readonly metadata: string;
+  /** True if the keys of `metadata` are in the order in which they were given. Formats up to 13 sort them. */
+  readonly keepsKeyOrder?: true;
   readonly options: JobOptions;
   /**
    * How many points beyond its cursor a lost task may have run. With 'window' it is at most `commitEvery`. With 'task'

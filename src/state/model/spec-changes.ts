@@ -13,7 +13,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { METADATA_BYTES_MAX } from '../../base/limits.ts';
 import type { Epoch, Json } from '../../base/types.ts';
 import type { BroadcastTable } from './broadcast-tables.ts';
-import { canonicalJson } from './job-spec.ts';
+import { canonicalJson, orderedJson } from './job-spec.ts';
 import type { JobSpec, Settings, StartPlan } from './job-types.ts';
 import { settingsOf } from './options.ts';
 import { utf8Length } from './text.ts';
@@ -24,18 +24,19 @@ export const UNPLANNED = { start: 0, end: 0, input: null, inputName: null } as c
 
 export type MetadataFields = { readonly [field: string]: Json };
 
-type Described = Pick<JobSpec, 'metadata' | 'submittedMetadata'>;
+type Described = Pick<JobSpec, 'metadata' | 'submittedMetadata' | 'keepsKeyOrder'>;
 
-/** Replaces fields at the top level. A field that is null is removed. */
+/** Replaces fields at the top level, each in its place. A field that is null is removed. */
 export function mergeFields(metadata: MetadataFields, fields: MetadataFields): MetadataFields {
-  const kept = Object.entries(metadata).filter(([name]) => !Object.hasOwn(fields, name));
-  return Object.fromEntries([...kept, ...Object.entries(fields).filter(([, value]) => value !== null)]);
+  const merged = Object.entries({ ...metadata, ...fields });
+  return Object.fromEntries(merged.filter(([name, value]) => value !== null || !Object.hasOwn(fields, name)));
 }
 
 /** @param fields JSON text of an object. @throws PolarisError BAD_METADATA, METADATA_TOO_LARGE */
 export function withFields<S extends Described>(spec: S, fields: string): S & Described {
   if (fields === '{}') return spec;
-  const metadata = canonicalJson(mergeFields(objectIn(spec.metadata), objectIn(fields)));
+  const merged = mergeFields(objectIn(spec.metadata), objectIn(fields));
+  const metadata = spec.keepsKeyOrder === true ? orderedJson(merged) : canonicalJson(merged);
   if (utf8Length(metadata) > METADATA_BYTES_MAX) {
     throw new PolarisError('METADATA_TOO_LARGE', `the metadata would have more than ${METADATA_BYTES_MAX} bytes`);
   }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeValue, encodeValue } from '../../../src/jobtype/code/map-values.ts';
+import { decodeValue, digestedText, encodeValue } from '../../../src/jobtype/code/map-values.ts';
 
 const again = (value: unknown): unknown => decodeValue(encodeValue(value));
 
@@ -13,6 +13,17 @@ test('a value of map arrives as it was', () => {
   );
   const others = [new Date(5), Buffer.from([0, 255]), -0, '{"$int":"1"}', '\ud800', JSON.parse('{"__proto__":[1]}')];
   expect(again(others)).toEqual(others);
+});
+
+test('a typed array keeps its class, and has the digest of a list', () => {
+  const [typed, lists] = [
+    { floats: Float32Array.of(0.5, Number.NaN), ids: BigInt64Array.of(7n) },
+    { floats: [0.5, Number.NaN], ids: [7n] },
+  ];
+  expect(again(typed)).toStrictEqual(typed);
+  expect(digestedText(encodeValue(typed))).toBe(encodeValue(lists));
+  const text = encodeValue([encodeValue(typed), { array: 'Int8Array' }]);
+  expect(digestedText(text)).toBe(text);
 });
 
 test('what is not data is refused, and does not arrive empty', () => {

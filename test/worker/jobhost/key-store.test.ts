@@ -66,9 +66,11 @@ test('the shared value is saved, and is not a key', () => {
 });
 
 test.each([
-  ['a', 1n, 'convert a bigint'],
-  ['a', { sum: Number.NaN }, 'not NaN'],
-  ['a', new Map(), 'not [object Map]'],
+  ['a', 1n, 'value is 1, which is a bigint'],
+  ['a', { sum: Number.NaN }, 'value.sum is NaN'],
+  ['a', { last: new Date(5) }, 'value.last is an object of Date'],
+  ['a', [new Float32Array(1)], 'value.0 is an object of Float32Array'],
+  ['a', new Map(), 'value is an object of Map'],
   ['a', undefined, 'delete() removes a key'],
   ['foreign', 1, 'belongs to another partition'],
   ['\ud800', 1, 'not well-formed'],

@@ -15,6 +15,7 @@ from urllib.parse import quote
 from . import _batches, mapping, streams, tables
 from ._arrow.reader import read_batches, read_schema, reader_of
 from ._bulk_actions import act_on_each
+from ._fields import check_fields
 from ._logs import read_logs
 from ._rerun.driver import REUSE_SECONDS
 from .callee import guard
@@ -128,6 +129,7 @@ class PolarisClient:
             raise TypeError("submit() needs the name of a job type, or code=")
         if archive is not None and archive.name != "exec" and metadata and isinstance(metadata.get("params"), Mapping):
             metadata = {**metadata, "params": pack_params(metadata["params"])}
+        check_fields(metadata, name)
         given = {
             "start": start,
             "end": end,
@@ -206,6 +208,8 @@ class PolarisClient:
         a `PolarisError` if a job is malformed, and the jobs after it are not submitted.
         """
         guard.refuse_at_import()
+        for at, job in enumerate(jobs):
+            check_fields(job.get("metadata"), job.get("name"), f"jobs.{at}.metadata")
         results: List[dict[str, Any]] = []
         for body in _bodies([{**job, "id": job.get("id") or str(uuid.uuid4())} for job in jobs]):
             for result in self.request("POST", "/v1/jobs/batch", {"jobs": body})["results"]:
@@ -399,6 +403,7 @@ class PolarisClient:
 
         >>> polaris.set(id, parallel=8, pointsPerSecond=1000, priority=5)
         """
+        check_fields(metadata)
         body: dict[str, Any] = {} if metadata is None else {"metadata": metadata}
         if options or metadata is None:
             body["options"] = options

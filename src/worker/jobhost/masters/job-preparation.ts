@@ -107,7 +107,7 @@ async function planOf(planner: Planner, { blobs, findRows }: JobData, order: Sta
 async function pauseOf(planner: Planner, order: StartOrder, plan: StartPlan | null): Promise<PlacedPause | null> {
   if (order.pause === undefined) return null;
   const { start, end } = plan ?? order.pause;
-  const { metadata } = withFields({ metadata: order.metadata }, plan?.metadata ?? '{}');
+  const { metadata } = withFields({ metadata: order.metadata, keepsKeyOrder: true }, plan?.metadata ?? '{}');
   return start < end ? planner.placePause({ ...order, ...order.pause, metadata, start, end }) : null;
 }
 
@@ -117,7 +117,7 @@ function tablesOf(
   order: StartOrder,
   plan: PendingPlan | null,
 ): Promise<Prepared & { readonly tables: StampedTable[] }> {
-  const { metadata } = withFields({ metadata: order.metadata }, plan?.metadata ?? '{}');
+  const { metadata } = withFields({ metadata: order.metadata, keepsKeyOrder: true }, plan?.metadata ?? '{}');
   return planner.withTables({ ...order, metadata }, async (made, prepared) => ({
     ...prepared,
     tables: await storeTables(data, order, made),

@@ -9,7 +9,7 @@ import type { Json, Point } from '../../../base/types.ts';
 import type { PauseQuestion } from '../../../protocol/interfaces/env.ts';
 import { BROADCAST_TABLES_MAX } from '../../../state/model/broadcast-tables.ts';
 import { isDatasetName } from '../../../state/model/dataset-registry.ts';
-import { canonicalJson } from '../../../state/model/job-spec.ts';
+import { orderedJson } from '../../../state/model/job-spec.ts';
 import { traitsOfName } from '../../../state/model/job-traits.ts';
 import type { PlacedPause } from '../../../state/model/job-types.ts';
 import type { Prepared } from '../../../state/model/prepared-fields.ts';
@@ -111,7 +111,7 @@ export function checkedTables(type: string, value: unknown): readonly TableRetur
 function fieldsOf(value: unknown, reject: (reason: string) => never): MetadataFields {
   let text: string;
   try {
-    text = canonicalJson(value as Json);
+    text = orderedJson(value as Json);
   } catch (thrown) {
     return reject(`the metadata of its plan is not JSON: ${errorText(thrown)}`);
   }

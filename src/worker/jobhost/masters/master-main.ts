@@ -209,7 +209,7 @@ async function validate(called: Master, { job: id, metadata, change }: Order<'va
 
 async function plan(called: Master, order: Order<'plan'>, isPlain: boolean): Promise<PlanReturn> {
   const made = await planWithoutSecrets(called, { ...jobOf(order), datasets: { rows: askRows } }, mask);
-  if (isPlain) checkPlainMetadata(made?.metadata);
+  if (isPlain || order.edition !== undefined) checkPlainMetadata(made?.metadata);
   if (typeof made !== 'object' || made?.inputRows === undefined) return { plan: made, hasRows: false };
   const { inputRows, ...rest } = made;
   const { writeRows } = await import('./master-files.ts');

@@ -1,19 +1,11 @@
 /**
  * The metadata of a plan is JSON. Code that gets all other values back as they were would not expect that.
  */
-import { classOf } from '../../../base/collections/object-kinds.ts';
 import { PolarisError } from '../../../base/errors.ts';
+import { jsonLossIn } from '../../../base/text/json-loss.ts';
 
-const CONVERSIONS: Readonly<Record<string, string>> = { Map: '[...map]', Set: '[...set]', Date: 'date.toISOString()' };
-
-/** @throws PolarisError BAD_PLAN for a value that would arrive empty or as a string */
+/** @throws PolarisError BAD_PLAN for a value that would arrive as another one */
 export function checkPlainMetadata(metadata: unknown): void {
-  const values = new Set([metadata]);
-  for (const value of values) {
-    if (typeof value !== 'object' || value === null) continue;
-    const name = classOf(value);
-    if (Object.hasOwn(CONVERSIONS, name))
-      throw new PolarisError('BAD_PLAN', `the metadata of the plan is JSON: return a ${name} as ${CONVERSIONS[name]}`);
-    for (const item of Object.values(value)) values.add(item);
-  }
+  const loss = jsonLossIn(metadata, 'metadata');
+  if (loss !== null) throw new PolarisError('BAD_PLAN', `in the plan, ${loss}`);
 }

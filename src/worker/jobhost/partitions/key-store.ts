@@ -6,6 +6,8 @@
  * The changelog is compacted without a pause. When it has twice the size of the keys, each step also writes some keys
  * again that it did not change, as many bytes as it changed. Once all are written, the older rows are dropped.
  */
+import { classOf } from '../../../base/collections/object-kinds.ts';
+import { jsonLossIn } from '../../../base/text/json-loss.ts';
 import type { Json, Point } from '../../../base/types.ts';
 import { KIB, MIB } from '../../../base/units.ts';
 import { COPIED_LENGTH_MAX } from '../../../data/arrow/column-values.ts';
@@ -224,18 +226,20 @@ function parsed(value: Stored | undefined): Json | undefined {
 function stored(value: unknown): Stored {
   // -0 becomes 0, as in JSON.
   if (typeof value === 'number' && Number.isFinite(value)) return value + 0;
-  const text: string | undefined = isFlatJson(value) ? JSON.stringify(value) : JSON.stringify(value, requireJson);
+  const loss = isFlatJson(value) ? null : jsonLossIn(value, 'value', { converts: isConverted });
+  if (loss !== null) throw new Error(`a value of the state must be JSON: ${loss}`);
+  const text: string | undefined = JSON.stringify(value);
   if (text === undefined) throw new Error('a value of the state must be JSON; delete() removes a key');
   if (text.length > VALUE_LENGTH_MAX)
     throw new Error(`a value of the state may have ${VALUE_LENGTH_MAX} characters as JSON`);
   return text;
 }
 
-/** Whether a value is a scalar, or a list or plain object of scalars. A replacer would triple the time to encode it. */
+/** Whether a value is a scalar, or a list or plain object of scalars. Such a value needs no slower check. */
 function isFlatJson(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return isJsonScalar(value);
   if ('toJSON' in value) return false;
-  if (Array.isArray(value)) return value.every(isJsonScalar);
+  if (Array.isArray(value)) return value.every(isJsonScalar) && !value.includes(undefined);
   return Object.getPrototypeOf(value) === Object.prototype && Object.values(value).every(isJsonScalar);
 }
 
@@ -243,13 +247,9 @@ function isJsonScalar(value: unknown): boolean {
   return typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value);
 }
 
-/** A replacer that rejects values which JSON.stringify cannot encode, or would turn into null or an empty object. */
-function requireJson(_: string, value: unknown): unknown {
-  if (typeof value === 'bigint')
-    throw new Error('a value of the state must be JSON: convert a bigint with Number() or String()');
-  const isLost = (typeof value === 'number' && !Number.isFinite(value)) || value instanceof Map || value instanceof Set;
-  if (isLost) throw new Error(`a value of the state must be JSON, not ${String(value)}`);
-  return value;
+/** The rows and lists of apache-arrow are stored as their JSON. A Date or a Buffer would come back as another value. */
+function isConverted(value: object): boolean {
+  return classOf(value) !== 'Date' && !ArrayBuffer.isView(value);
 }
 
 function bytesOf(key: Key, value: Stored | undefined): number {

@@ -83,6 +83,27 @@ describe('answers', () => {
     }
   });
 
+  test('a row that a generator yields again is stored as it was at each yield', async () => {
+    function* plain() {
+      const row = { n: 0, seen: [] as number[], at: new Date(0) };
+      for (const n of [1, 2]) {
+        row.seen.push(n);
+        row.at.setTime(n);
+        yield Object.assign(row, { n });
+      }
+    }
+    async function* later() {
+      yield* plain();
+    }
+    for (const generator of [plain, later]) {
+      const { rows } = await called(collecting(generator), { end: 1 });
+      expect(rows.map(([, row]) => row)).toEqual([
+        { point: 0, n: 1, seen: [1], at: new Date(1) },
+        { point: 0, n: 2, seen: [1, 2], at: new Date(2) },
+      ]);
+    }
+  });
+
   test('a value does not take the place of an input column "result"', async () => {
     const input = tableFromArrays({ result: Int32Array.of(1) }).batches;
     expect((await called(() => 2, { end: 1, input })).rows).toEqual([[0, { result_result: 2 }]]);

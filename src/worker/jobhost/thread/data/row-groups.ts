@@ -1,6 +1,7 @@
 /**
  * RowGroups: plain rows that wait until their columns are known, which is only with the last one. They are held in
- * groups of about one batch. Beyond HELD_BYTES_MAX, the groups are spilled to an unlinked file.
+ * groups of about one batch. Beyond HELD_BYTES_MAX, the groups are spilled to an unlinked file. Only this thread reads
+ * that file, so it is no stored format, and can have V8's encoding, which is native code.
  */
 import { closeSync, readSync, unlinkSync } from 'node:fs';
 import { deserialize, serialize } from 'node:v8';
