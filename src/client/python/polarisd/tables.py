@@ -152,7 +152,10 @@ def _column(name: Any, values: Any) -> list[Any]:
     if isinstance(values, (Mapping, str, bytes, bytearray, set, frozenset)) or not isinstance(values, Iterable):
         advice = 'pass one row as [row], and a DataFrame itself or its to_dict("list")'
         raise Unstorable(f"column {name!r} must be a list, not of type {type(values).__name__}: {advice}")
-    column = list(values) if isinstance(values, (list, Iterator)) else plain(values)
+    if isinstance(values, Iterator):
+        # Copy each value at once, since a generator may yield one dictionary again with other values.
+        return [plain(value) for value in values]
+    column = list(values) if isinstance(values, list) else plain(values)
     if not isinstance(column, list):
         raise Unstorable(f"column {name!r} must be a list, not a single value")
     return column

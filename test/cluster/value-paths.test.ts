@@ -1,0 +1,314 @@
+// @module-tag process
+/**
+ * Sends generated values through every path on which they reach job code or a service. Each arrives as it was given,
+ * or is refused with its place (docs/reference/values.md). The receiver reports a value as its text of `inspect`, which
+ * shows types, holes and the order of keys.
+ */
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { inspect, promisify } from 'node:util';
+import { deserialize, serialize } from 'node:v8';
+import fc from 'fast-check';
+import { expect, onTestFinished, test } from 'vitest';
+import { errorText } from '../../src/base/errors.ts';
+import { PACKAGE_DIR } from '../../src/base/system/package.ts';
+import { runJobType } from '../../src/client/testing/index.ts';
+import type { JobJson, TaskContext } from '../../src/index.ts';
+import { project } from '../client/code-project.ts';
+import { value } from '../data/plain-values.ts';
+import { needs } from '../support/needs.ts';
+import { barePython } from '../support/python-interpreter.ts';
+import { namespacePerTest } from './namespaces.ts';
+
+const cluster = namespacePerTest();
+
+const SEED = fc.readConfigureGlobal().seed ?? 1;
+/** Every path must take these. */
+const ORDINARY = [1.5, 'n/a', '007', true, [3, 1], { z: 1, a: { y: 'b', b: 'y' } }];
+const EXACT = [new Date(5), 2n ** 60n, Buffer.of(0, 255), Float32Array.of(0.5), new Map([['b', 1]]), new Set([2, 1])];
+/** Job code gets these bytes in its source, so that it can send the same values. */
+const BYTES = serialize([...ORDINARY, ...EXACT, ...fc.sample(value, 60), ...fc.sample(fc.jsonValue({ maxDepth: 2 }), 20)]);
+const VALUES: unknown[] = deserialize(BYTES);
+
+const SHOWN = { depth: null, maxArrayLength: null, maxStringLength: null, breakLength: Infinity, compact: true };
+const show = (one: unknown): string => inspect(one, SHOWN);
+const PRELUDE = `
+  import { deserialize, serialize } from 'node:v8';
+  const VALUES = deserialize(Buffer.from('${BYTES.toString('base64')}', 'base64'));
+  const packed = (value) => serialize(value).toString('base64');`;
+
+/** Values by their place, which a refusal must name. */
+type Named = Record<string, unknown>;
+const ALL: Named = Object.fromEntries(VALUES.map((one, at) => [`v${at}`, one]));
+
+/** Tries each value alone. Returns those that were accepted. */
+async function accepted(send: (one: Named, name: string) => Promise<unknown>): Promise<Named> {
+  const taken: Named = {};
+  for (const [name, one] of Object.entries(ALL)) {
+    try {
+      await send({ [name]: one }, name);
+      taken[name] = one;
+    } catch (thrown) {
+      expect(errorText(thrown), show(one)).toMatch(new RegExp(`\\b${name}\\b`));
+    }
+  }
+  expect(Object.values(taken).slice(0, ORDINARY.length)).toEqual(ORDINARY);
+  return taken;
+}
+
+/** Applies `convert` to the value and to all its parts, from the inside. */
+function converted(one: unknown, convert: (part: unknown) => unknown): unknown {
+  const inner = (part: unknown) => converted(part, convert);
+  if (Array.isArray(one)) return convert(Array.from(one, inner));
+  if (one instanceof Map) return convert(new Map(Array.from(one, ([key, item]) => [key, inner(item)])));
+  if (one?.constructor !== Object) return convert(one);
+  return convert(Object.fromEntries(Object.entries(one as object).map(([key, item]) => [key, inner(item)])));
+}
+
+function without(one: unknown, absent: unknown): unknown {
+  if (one?.constructor !== Object) return one;
+  return Object.fromEntries(Object.entries(one as object).filter(([, item]) => item !== absent));
+}
+
+/** The conversions that each kind of path may make. They are applied to both sides. */
+const RULES = {
+  exact: (one: unknown) => one,
+  json: (one: unknown) => converted(one, (part) => (part === 0 ? 0 : without(part, undefined))),
+  map: (one: unknown) => converted(one, (part) => (part instanceof Uint8Array ? Buffer.from(part) : part)),
+  table: (one: unknown) =>
+    converted(one, (part) => {
+      if (typeof part === 'bigint' && Number.isSafeInteger(Number(part))) return Number(part);
+      if (part instanceof Uint8Array) return Buffer.from(part);
+      if (part instanceof Float32Array) return Array.from(part);
+      if (part?.constructor !== Object) return part ?? null;
+      // The objects of a column share their keys.
+      return Object.fromEntries(Object.entries(without(part, null) as object).sort(([a], [b]) => (a < b ? -1 : 1)));
+    }),
+};
+
+function expectSame(rule: keyof typeof RULES, got: unknown, given: Named, path: string): void {
+  const texts = (all: Named) => Object.keys(given).map((name) => `${name}: ${show(RULES[rule](all[name]))}`);
+  expect.soft(texts(got as Named), path).toEqual(texts(given));
+}
+
+function unpacked(base64: unknown): Named {
+  return deserialize(Buffer.from(base64 as string, 'base64'));
+}
+
+/** Returns the values that the job has reported in its column `got`. */
+async function reported({ id }: Pick<JobJson, 'id'>): Promise<Named[]> {
+  const { client } = cluster();
+  const { state, reason } = await client.wait(id);
+  expect(state, reason ?? '').toBe('done');
+  return Array.from((await client.results.load(id)).getChild('got') ?? [], unpacked);
+}
+
+function jobType(source: string): string {
+  return project({ 'index.js': `${PRELUDE}\n${source}` }, 'probe');
+}
+
+function jobFunction(source: string): string {
+  return join(project({ 'probe.js': `${PRELUDE}\nexport default ${source}` }), 'probe.js');
+}
+
+const reportsRow = (): string => jobFunction('(row) => ({ got: packed(row) });');
+
+test('the fields of a submit, a change and a schedule', async () => {
+  const { client } = cluster();
+  const code = jobType(`export class Probe {
+    static settable = ['values'];
+    async work(task) {
+      for await (const point of task.points()) await task.emit({ got: packed(task.metadata.values) });
+    }
+  }`);
+  const later = { code, start: 0, end: 1, options: { at: Date.UTC(2100, 0) } };
+  const waiting = await client.submit({ ...later, metadata: { values: {} } });
+  const values = await accepted((one) => client.set(waiting.id, {}, { values: one as never }));
+  const metadata = { values: values as never };
+
+  const job = { code, start: 0, end: 1, metadata };
+  expectSame('json', (await reported(await client.submit(job)))[0], values, 'submit');
+  await expect(client.submit({ ...job, metadata: ALL as never })).rejects.toThrow(`metadata.v${ORDINARY.length} is`);
+
+  await client.set(waiting.id, { at: null }, metadata);
+  expectSame('json', (await reported(waiting))[0], values, 'set');
+
+  await client.putSchedule('probe', { cron: '* * * * * *', job });
+  await expect.poll(async () => (await client.schedule('probe')).lastJob, { timeout: 60_000 }).not.toBeNull();
+  const { lastJob } = await client.schedule('probe');
+  await client.dropSchedule('probe');
+  expectSame('json', (await reported({ id: lastJob! }))[0], values, 'schedule');
+});
+
+test('the fields of polarisd/testing and of a plan', async () => {
+  class Client {
+    async work(task: TaskContext) {
+      for await (const _ of task.points()) await task.emit({ got: serialize(task.metadata).toString('base64') });
+    }
+  }
+  const given = await accepted((one) => runJobType(Client, { end: 1, metadata: one as never }));
+  const { rows } = await runJobType(Client, { end: 1, metadata: given as never });
+  expectSame('json', unpacked(rows[0]?.['got']), given, 'testing');
+
+  const planned = await accepted((one) => {
+    class Master {
+      plan() {
+        return { start: 0, end: 0, metadata: one as never };
+      }
+    }
+    return runJobType({ Client, Master });
+  });
+  const code = jobType(`export class Probe {
+    async work(task) {
+      for await (const point of task.points()) await task.emit({ got: packed(task.metadata.values) });
+    }
+  }
+  export class Planner {
+    plan() {
+      const fields = ${JSON.stringify(Object.keys(planned))}.map((name) => [name, VALUES[name.slice(1)]]);
+      return { start: 0, end: 1, metadata: { values: Object.fromEntries(fields) } };
+    }
+  }`);
+  expectSame('json', (await reported(await cluster().client.submit({ code })))[0], planned, 'plan');
+});
+
+test('the params, items and answers of map, and the body of a request', async () => {
+  const { client } = cluster();
+  const params = await accepted((one) =>
+    client.submit({ name: 'http', start: 0, end: 0, metadata: { url: 'http://127.0.0.1/', body: one as never } }),
+  ).then((all) => Object.fromEntries(Object.entries(all).filter(([, one]) => isJson(one))));
+  const code = jobFunction('(item, { params }) => [item, packed({ item }), packed(params)];');
+  const got = { answers: {} as Named, items: {} as Named, params: {} as Named };
+  let at = 0;
+  for await (const answer of client.map<unknown[]>(code, VALUES, { params: params as never })) {
+    got.answers[`v${at}`] = answer[0];
+    got.items[`v${at++}`] = unpacked(answer[1])['item'];
+    got.params = unpacked(answer[2]);
+  }
+  expectSame('map', got.items, ALL, 'items');
+  expectSame('map', got.answers, ALL, 'answers');
+  expectSame('json', got.params, params, 'params');
+
+  const bodies: string[] = [];
+  const service = createServer(async (request, response) => {
+    bodies.push(await text(request));
+    response.end('{}');
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void service.close().closeAllConnections());
+  await once(service, 'listening');
+  const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}/`;
+  const body = { ...params, since: new Date(5), point: '{point}' };
+  const { id } = await client.submit({ name: 'http', start: 0, end: 1, metadata: { url, body: body as never } });
+  await client.wait(id);
+  expect(bodies).toEqual([JSON.stringify({ ...body, point: 0 })]);
+});
+
+function isJson(one: unknown): boolean {
+  return show(RULES.json(JSON.parse(JSON.stringify(one) ?? 'null'))) === show(RULES.json(one));
+}
+
+test('the tables of a Master and the rows for collect, from a generator that reuses its row', async () => {
+  const code = jobType(`function* rows() {
+    const row = {};
+    for (const [at, value] of VALUES.entries()) yield Object.assign(row, { name: 'v' + at, value });
+  }
+  const named = (rows) => packed(Object.fromEntries(rows.map(({ name, value }) => [name, value])));
+  export class Probe {
+    async work(task) {
+      for await (const point of task.points()) {
+        await task.emit({ got: named(await task.table('values')) });
+        for (const row of rows()) await task.emit(row);
+      }
+    }
+  }
+  export class Collector {
+    rows = [];
+    broadcastTables() {
+      return { values: rows() };
+    }
+    collect(rows) {
+      this.rows.push(...rows);
+    }
+    finish() {
+      return [this.rows[0], { got: named(this.rows.slice(1)) }];
+    }
+  }`);
+  const [table, collected] = await reported(await cluster().client.submit({ code, start: 0, end: 1 }));
+  expectSame('exact', table, ALL, 'table');
+  expectSame('exact', collected, ALL, 'collect');
+});
+
+test('a stored table and a stream', async () => {
+  const { client } = cluster();
+  const row = await accepted((one) => client.store('one', [one]));
+  await client.store('values', [row]);
+  await client.streams.append('appended', [row]);
+  await client.streams.seal('appended');
+  const code = reportsRow();
+  for (const input of ['values', 'appended'])
+    expectSame('table', (await reported(await client.submit({ code, input })))[0], row, input);
+});
+
+test('a result as the next input', async () => {
+  const { client } = cluster();
+  const row = await accepted((one) => {
+    class Client {
+      async work(task: TaskContext) {
+        for await (const _ of task.points()) await task.emit(one);
+      }
+    }
+    return runJobType(Client, { end: 1 });
+  });
+  const names = Object.keys(row);
+  const nextOf = async (source: string): Promise<Named[]> => {
+    const code = jobFunction(`function* () { const names = ${JSON.stringify(names)}; ${source} }`);
+    const { id } = await client.wait((await client.submit({ code, start: 0, end: 1 })).id);
+    return reported(await client.submit({ code: reportsRow(), input: `${id}.result` }));
+  };
+  const [wide] = await nextOf('yield Object.fromEntries(names.map((name) => [name, VALUES[name.slice(1)]]));');
+  expectSame('table', wide, row, 'a column for each value');
+  const long = await nextOf(
+    'const row = {}; for (const name of names) yield Object.assign(row, { name, value: VALUES[name.slice(1)] });',
+  );
+  expectSame('table', Object.fromEntries(long.map((one) => [one['name'], one['value']])), row, 'one column');
+});
+
+test('keyed state', async () => {
+  const { client } = cluster();
+  const code = jobType(`import { tableFromArrays } from 'apache-arrow';
+  export class Keeper {
+    static key = 'key';
+    static partitions = 1;
+    apply(rows, state) {
+      const outcomes = VALUES.map((value, at) => {
+        try {
+          state.set('key', { ['v' + at]: value });
+          return { kept: state.get('key') };
+        } catch (error) {
+          return { error: error.message };
+        }
+      });
+      return tableFromArrays({ got: outcomes.map(packed) });
+    }
+  }`);
+  await client.store('keys', [{ key: 'key' }]);
+  const outcomes = await reported(await client.submit({ code, input: 'keys' }));
+  const kept = await accepted(async (_, name) => {
+    const { error } = outcomes[Number(name.slice(1))]!;
+    if (error !== undefined) throw new Error(error as string);
+  });
+  expectSame('json', Object.assign({}, ...outcomes.map((one) => one['kept'])), kept, 'state');
+});
+
+test('the fields, params, items, tables and streams of Python', needs('python3'), async () => {
+  const [python, ...flags] = barePython();
+  const env = { ...cluster().env, PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
+  const cwd = project({ 'probe.py': 'def probe(item, **params):\n    return [item, repr(item), repr(params["all"])]\n' });
+  const program = join(import.meta.dirname, 'value_paths.py');
+  const run = promisify(execFile)(python, [...flags, program, String(SEED), python], { cwd, env });
+  expect((await run).stdout).toBe('fields\nmap\ntables\n');
+});
