@@ -4,6 +4,7 @@
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../src/base/errors.ts';
 import { reader } from '../../src/data/arrow/column-values.ts';
+import { isOptional } from '../../src/data/text/as-written.ts';
 import { fieldWriter } from '../../src/data/text/json-writer.ts';
 import type { InputRow } from './calls.ts';
 
@@ -43,6 +44,7 @@ export function rowsOf(batch: RecordBatch): readonly InputRow[] {
       return [field.name, (row: number) => write(read(row))];
     }),
   );
+  const optional = new Set(batch.schema.fields.filter(isOptional).map(({ name }) => name));
   return Array.from({ length: batch.numRows }, (_, row) => ({
     value: (column) => {
       const read = columns.get(column);
@@ -54,6 +56,12 @@ export function rowsOf(batch: RecordBatch): readonly InputRow[] {
         `the input has no column "${column}"; there are ${[...columns.keys()].join(', ')}${advice}`,
       );
     },
-    object: () => `{${[...columns].map(([name, read]) => `${JSON.stringify(name)}:${read(row)}`).join(',')}}`,
+    object() {
+      const members = [...columns].flatMap(([name, read]) => {
+        const json = read(row);
+        return json === 'null' && optional.has(name) ? [] : `${JSON.stringify(name)}:${json}`;
+      });
+      return `{${members.join(',')}}`;
+    },
   }));
 }

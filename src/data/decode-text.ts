@@ -2,30 +2,33 @@
  * Converts text files to UTF-8. The input may be compressed, have a byte order mark, or be in UTF-16 or a code page
  * that the sender names. A binary file, such as a workbook, is rejected with advice on what to do instead.
  *
- * Code pages cannot be detected. If none is named, the reader fails on bytes that are not UTF-8.
+ * No encoding is guessed. Without a byte order mark or a name, the reader fails on bytes that are not UTF-8.
  */
 
 import { PolarisError } from '../base/errors.ts';
 import { orNull } from '../base/failures/or-null.ts';
 import { type ByteSource, resumed } from './arrow/sources.ts';
 import { gunzip } from './gunzip.ts';
+import { CHARSET_ADVICE } from './text/line-reader.ts';
 import { unzstd } from './unzstd.ts';
 
 interface TextOptions {
-  /** Name of the encoding, such as `windows-1252`; null for UTF-8 or what the file itself says. */
+  /** Name of the encoding, such as `windows-1252`; null for UTF-8. A byte order mark overrides it. */
   readonly charset: string | null;
   /** Largest size of a decompressed file. */
   readonly bytesMax: number;
-  /** Whether UTF-16 is recognized only by its byte order mark. */
-  readonly needsMark?: boolean;
   /** Called if the text, once decompressed, begins with a byte order mark. */
   readonly onMark?: () => void;
 }
 
 /** Number of leading bytes that are inspected to detect the file type. */
 const START_BYTES = 8;
-/** The byte order marks of UTF-8 and UTF-16. */
-const MARKS = /^(efbbbf|fffe|feff)/;
+/** The byte order marks. */
+const MARKS = [
+  ['efbbbf', 'utf-8'],
+  ['fffe', 'utf-16le'],
+  ['feff', 'utf-16be'],
+] as const;
 
 /** Signatures of binary formats. None is just a word such as PAR1, which could also be a column name. */
 const OTHER_FILES: readonly (readonly [start: string, advice: string])[] = [
@@ -48,9 +51,11 @@ export async function* decodeText(source: ByteSource, options: TextOptions): Byt
   }
   const other = OTHER_FILES.find(([magic]) => hex.startsWith(magic));
   if (other !== undefined) throw new PolarisError('BAD_DATA', other[1]);
-  if (MARKS.test(hex)) options.onMark?.();
-  const encoding = options.charset ?? encodingOf(options.needsMark === true ? start.subarray(0, 2) : start);
-  if (encoding === null) yield* all;
+  const marked = MARKS.find(([mark]) => hex.startsWith(mark))?.[1];
+  if (marked !== undefined) options.onMark?.();
+  const encoding = marked ?? options.charset ?? 'utf-8';
+  // The readers validate UTF-8 themselves, to name the line.
+  if (encoding === 'utf-8') yield* all;
   else yield* converted(all, encoding);
 }
 
@@ -68,19 +73,13 @@ async function peek(source: ByteSource): Promise<{ start: Buffer; all: ByteSourc
   return { start: start.subarray(0, START_BYTES), all: resumed(start.byteLength > 0 ? [start] : [], pieces) };
 }
 
-/** UTF-16 has a byte order mark, or a zero in every second byte of common text. */
-function encodingOf(start: Buffer): string | null {
-  if (/^(fffe|(?!00)..00(?!00)..00)/.test(start.toString('hex'))) return 'utf-16le';
-  return /^(feff|00(?!00)..00(?!00)..)/.test(start.toString('hex')) ? 'utf-16be' : null;
-}
-
 async function* converted(source: ByteSource, encoding: string): ByteSource {
   const decoder = new TextDecoder(encoding, { fatal: true });
   const decode = (piece?: Uint8Array): Buffer => {
     try {
       return Buffer.from(decoder.decode(piece, { stream: piece !== undefined }));
     } catch (cause) {
-      throw new PolarisError('BAD_DATA', `The file is not valid ${encoding}.`, { cause });
+      throw new PolarisError('BAD_DATA', `The file is not valid ${encoding}; ${CHARSET_ADVICE}.`, { cause });
     }
   };
   for await (const piece of source) yield decode(piece);

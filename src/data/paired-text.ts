@@ -12,14 +12,20 @@ import { stdoutAsText } from './program-output.ts';
 import { plainReader } from './rows/input-values.ts';
 import { cellOf } from './rows/plain-rows.ts';
 import { jsonText } from './rows/row-batches.ts';
-import { floatsField, hasWrittenNumbers, isReturned, jsonField } from './text/as-written.ts';
+import { floatsField, hasWrittenNumbers, isOptional, isReturned, jsonField, requiredField } from './text/as-written.ts';
 import { JSON_NUMBER } from './text/json-writer.ts';
 
 /** @param isRaw whether the last column is the stdout of programs */
 export function pairedFor(format: FormatName, isRaw: boolean, batches: BatchSource): BatchSource {
-  const rows = isRaw && (format === 'csv' || format === 'jsonl') ? stdoutAsText(batches) : batches;
+  const rows = withAllKeys(isRaw && (format === 'csv' || format === 'jsonl') ? stdoutAsText(batches) : batches);
   if (format === 'jsonl') return shownBy(shownInJson, rows);
   return format === 'csv' ? shownBy(shownInCsv, rows) : rows;
+}
+
+/** A function may have returned null for a key that other rows of its input lack, so such nulls are written. */
+async function* withAllKeys(batches: BatchSource): BatchSource {
+  const show = ({ field, data }: Column): Column => ({ field: requiredField(field), data });
+  for await (const batch of batches) yield batch.schema.fields.some(isOptional) ? mapColumns(batch, show) : batch;
 }
 
 async function* shownBy(show: (column: Column) => Column, batches: BatchSource): BatchSource {

@@ -10,7 +10,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { PolarisError } from '../base/errors.ts';
 import { KIB } from '../base/units.ts';
-import { type BatchSource, ByteReader, type ByteSource } from './arrow/sources.ts';
+import { type BatchSource, ByteReader, type ByteSource, sourceOf } from './arrow/sources.ts';
 import { GUNZIP_RATIO_MAX, isWithinRatio } from './gunzip.ts';
 import { reported, type Spool, spool } from './spool.ts';
 import type { Reading } from './text/as-written.ts';
@@ -19,7 +19,7 @@ import { inferCsv, readCsv } from './text/csv-reader.ts';
 import { nothingBelow } from './text/skipped-lines.ts';
 import { excerpt, type GivenTypes, givenType } from './text/text-cells.ts';
 import { Archive } from './xlsx/archive.ts';
-import { mixWarnings, withMarks } from './xlsx/mixed-columns.ts';
+import { isLookalike, withMarks } from './xlsx/mixed-columns.ts';
 import { type SheetCell, type SheetRow, SheetRows } from './xlsx/sheet-rows.ts';
 import { type SheetTable, TableFinder } from './xlsx/sheet-table.ts';
 import { namesOf, readWorkbook, sheetNamed } from './xlsx/workbook.ts';
@@ -46,8 +46,10 @@ const GROUP_LENGTH = 64 * KIB;
 /** Maximum number of empty sheets to skip. Each may expand to 16 MiB of XML, however small the file is. */
 const EMPTY_SHEETS_MAX = 10;
 
+/** A text cell that needs quotes if its column is mixed: its place in the CSV of its row, and its text. */
+type Lookalike = readonly [column: number, start: number, end: number, text: string];
 /** A row in the spool file: its number, its first and last column, and the CSV between them. */
-type SpooledRow = readonly [number: number, first: number, last: number, text: string];
+type SpooledRow = readonly [number: number, first: number, last: number, text: string, lookalikes?: Lookalike[]];
 
 /** @throws PolarisError BAD_DATA, BAD_SCHEMA, BODY_TOO_LARGE */
 export async function* readXlsx(source: ByteSource, options: XlsxOptions): BatchSource {
@@ -69,22 +71,29 @@ export async function* readXlsx(source: ByteSource, options: XlsxOptions): Batch
     const others = candidates.slice(at + 1);
     const choice = `The sheet ${excerpt(sheet.name)} is read, and not ${namesOf(others)}; choose one with --sheet (sheet in HTTP and the SDK).`;
     const warnings = [...(others.length === 0 ? [] : [choice]), ...titleWarnings(table), ...cells.warnings];
-    return yield* readTable(() => reported(csvOf(rows, table), onWork), table, warnings, options);
+    const csv = (isQuoted?: IsQuoted) => reported(csvOf(rows, table, isQuoted), onWork);
+    return yield* readTable(csv, table, warnings, options);
   }
-  const empty = wanted === undefined ? 'No visible sheet has' : `The sheet ${excerpt(wanted)} has no`;
-  throw new PolarisError('BAD_DATA', `${empty} values; the workbook has ${namesOf(workbook.sheets)}.`);
+  // Without a choice, the user may mean a hidden sheet, or one that was not searched.
+  if (wanted === undefined && workbook.sheets.length > Math.min(visible.length, EMPTY_SHEETS_MAX + 1))
+    throw new PolarisError('BAD_DATA', `No visible sheet has values; the workbook has ${namesOf(workbook.sheets)}.`);
+  yield* readCsv(sourceOf(), options.types);
 }
 
+/** Whether a text that looks like another value gets quotes, by the column's position in the table and the row. */
+type IsQuoted = (at: number, row: number) => boolean;
+
 async function* readTable(
-  csv: () => ByteSource,
+  csv: (isQuoted?: IsQuoted) => ByteSource,
   table: SheetTable,
   warnings: readonly string[],
   options: XlsxOptions,
 ): BatchSource {
   const { asWritten = false, detect, decimalMark } = options;
-  const keepsTexts = asWritten && detect === undefined && decimalMark === undefined;
-  const sheetTypes = table.types.map((type) => {
-    if (type === undefined) return keepsTexts ? 'utf8' : undefined;
+  const keepsCells = (asWritten || options.marksValues === true) && detect === undefined && decimalMark === undefined;
+  const isKept = (at: number): boolean => keepsCells && (asWritten || table.mixes[at]?.isMixed === true);
+  const sheetTypes = table.types.map((type, at) => {
+    if (type === undefined) return isKept(at) ? 'utf8' : undefined;
     // Leave text columns untyped, so that detection applies to cells that were entered as text.
     return type === 'utf8' && detect === 'all' ? undefined : type;
   });
@@ -93,11 +102,12 @@ async function* readTable(
   const kinds = await inferCsv(csv(), options.types, reading);
   const names = kinds.map(({ name }) => name);
   const isMixed = (name: string, at: number): boolean =>
-    keepsTexts && sheetTypes[at] === 'utf8' && givenType(options.types ?? {}, name) === undefined;
+    isKept(at) && sheetTypes[at] === 'utf8' && givenType(options.types ?? {}, name) === undefined;
   const mixes = names.map((name, at) => (isMixed(name, at) ? table.mixes[at] : undefined));
-  const onWarnings = (more: readonly string[]): void =>
-    options.onWarnings?.([...warnings, ...mixWarnings(names, mixes), ...more]);
-  const batches = readCsv(csv(), options.types, kinds, options.onChanged, { ...reading, onWarnings });
+  const onWarnings = (more: readonly string[]): void => options.onWarnings?.([...warnings, ...more]);
+  const headerRow = options.header === false ? 0 : table.firstRow;
+  const isQuoted: IsQuoted = (at, row) => row > headerRow && mixes[at]?.isMixed === true;
+  const batches = readCsv(csv(isQuoted), options.types, kinds, options.onChanged, { ...reading, onWarnings });
   for await (const batch of batches) yield withMarks(batch, mixes);
 }
 
@@ -161,9 +171,12 @@ class SheetScan {
     }
     const [first, last] = [cells[0]!.column, cells.at(-1)!.column];
     let [text, column] = ['', first];
+    const lookalikes: Lookalike[] = [];
     for (const cell of cells) {
+      const start = text.length + cell.column - column;
       text += ','.repeat(cell.column - column) + csvCell(cell);
       column = cell.column;
+      if (isLookalike(cell)) lookalikes.push([column, start, text.length, cell.text]);
     }
     // Limit the size of the CSV: many cells may share one long string, and one distant cell widens all rows.
     this.#valuesLength += text.length - (last - first);
@@ -171,7 +184,7 @@ class SheetScan {
     const length = this.#valuesLength + ++this.#rowCount * this.#width;
     requireSize('The text of the sheet', length, this.#fileBytes, this.#options.spoolBytesMax);
     this.finder.add(row);
-    this.#group.push([number, first, last, text]);
+    this.#group.push(lookalikes.length === 0 ? [number, first, last, text] : [number, first, last, text, lookalikes]);
     this.#groupLength += text.length + 1;
     if (this.#groupLength < GROUP_LENGTH) return;
     this.#groups.push(this.#group);
@@ -183,7 +196,7 @@ class SheetScan {
  * Formats a cell as CSV. Floats are quoted to distinguish them from text with the same digits (`sheetFloat`). Empty
  * text is quoted so that a row with only an error cell is not an empty line.
  */
-function csvCell({ kind, text }: SheetCell): string {
+function csvCell({ kind, text }: Pick<SheetCell, 'kind' | 'text'>): string {
   return kind === 'float' || /^$|[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
@@ -194,14 +207,24 @@ function framed(rows: readonly SpooledRow[]): Uint8Array {
 }
 
 /** Lines end with CR, so that the line feeds in cells are not counted. Titles and empty rows are empty lines. */
-async function* csvOf({ read, bytes }: Spool, { firstRow, firstColumn, types }: SheetTable): ByteSource {
+async function* csvOf(
+  { read, bytes }: Spool,
+  { firstRow, firstColumn, types }: SheetTable,
+  isQuoted?: IsQuoted,
+): ByteSource {
   const reader = new ByteReader(read(0, bytes));
   const lastColumn = firstColumn + types.length - 1;
   let [csv, line] = ['', 1];
   while (reader.position < bytes) {
     const frame = await reader.take(Buffer.from(await reader.take(4)).readUInt32LE());
-    for (const [number, first, last, text] of JSON.parse(Buffer.from(frame).toString()) as SpooledRow[]) {
+    const rows = JSON.parse(Buffer.from(frame).toString()) as SpooledRow[];
+    for (const [number, first, last, spooled, lookalikes = []] of rows) {
       if (number < firstRow) continue;
+      let text = spooled;
+      for (const [column, start, end, cell] of lookalikes.reverse()) {
+        if (isQuoted?.(column - firstColumn, number) !== true) continue;
+        text = text.slice(0, start) + csvCell({ kind: 'text', text: JSON.stringify(cell) }) + text.slice(end);
+      }
       csv += `${'\r'.repeat(number - line)}${','.repeat(first - firstColumn)}${text}${','.repeat(lastColumn - last)}`;
       line = number;
       if (csv.length < GROUP_LENGTH) continue;

@@ -156,7 +156,6 @@ describe('reading CSV', () => {
       '"Card:";"0";\n\n"Balance:";"0 EUR";\n"Day";"Text";"Amount";\n"02.01.2019";"Tea";"-3,50";\n"03.01.2019";"Tea";"-2,50";\n',
       'The table seems to begin in line 4 ("Day,Text,Amount,"); pass over the text above it with --skip-rows 3 (skipRows in HTTP and the SDK).',
     ],
-    ['', 'The file is empty; CSV must begin with a line of column names.'],
     [
       'a,b\n1,2\n3\n',
       'Line 3 has 1 cell, but the header in line 1 ("a,b") has 2; check for missing separators or quotes, and pass over text above the header with --skip-rows.',

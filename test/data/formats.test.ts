@@ -103,7 +103,6 @@ describe('text files', () => {
     ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${text}`)],
     ['UTF-16 with a byte order mark', utf16],
     ['big-endian UTF-16', Buffer.from(utf16).swap16()],
-    ['UTF-16 without a byte order mark', utf16.subarray(2)],
     ['gzip', gzipSync(text)],
     ['UTF-16 and gzip', gzipSync(utf16)],
     ['zstd', zstdFrame(Buffer.from(text))],

@@ -97,13 +97,15 @@ describe('the result of a job', () => {
     expect(await infoOf('?range=0:20')).toMatchObject({ rows: 30, ranges: [[0, 20]], complete: true });
   });
 
-  test('without rows is an error, because its columns are unknown', async () => {
+  test('without rows is an error until it is complete, and then an empty table', async () => {
     expect(await refusalOf(ask(1))).toEqual([404, 'NO_RESULT']);
     expect(await infoOf()).toMatchObject({ complete: false, rows: 0, outputs: 0, schema: null, ranges: [] });
     job.cover(0, 100);
     job.set({ state: 'done' });
-    expect(await refusalOf(ask(1))).toEqual([404, 'NO_RESULT']);
-    expect(await refusalOf(ask(1, '?follow'))).toEqual([404, 'NO_RESULT']);
+    for (const query of ['', '?follow']) {
+      const response = await ask(1, query, { accept: 'text/csv' });
+      expect([response.status, await response.text()]).toEqual([200, '']);
+    }
     expect(await refusalOf(ask(1, '', {}, 'ffffffff'))).toEqual([404, 'JOB_NOT_FOUND']);
   });
 

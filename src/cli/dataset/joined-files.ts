@@ -11,7 +11,7 @@ import { createReadStream } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Data, DataType, Field, Int64, Null, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
+import { type Data, DataType, Field, Null, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX } from '../../base/limits.ts';
@@ -21,23 +21,29 @@ import { kindOf, typeText } from '../../data/arrow/column-type.ts';
 import { valuesOf } from '../../data/arrow/column-values.ts';
 import { type BatchSource, type ByteSource, rangeReader } from '../../data/arrow/sources.ts';
 import { sameSchema } from '../../data/arrow/table-schema.ts';
+import { commonType, converted } from '../../data/common-type.ts';
 import { decodeText, isKnownCharset } from '../../data/decode-text.ts';
 import { type FormatOptions, formatNamed, requireSheets } from '../../data/formats.ts';
 import { readParquet } from '../../data/parquet/parquet-reader.ts';
 import { type ReadWarnings, readWarnings } from '../../data/read-warnings.ts';
+import { withUnquoted } from '../../data/rows/shown-columns.ts';
+import { hasSheetValues, hasWrittenJson, isOptional, optionalField } from '../../data/text/as-written.ts';
 import { TableSpellings } from '../../data/text/column-spelling.ts';
 import { parseTypes } from '../../data/text/parse-types.ts';
 import { isMissing } from '../../data/text/spelled/words.ts';
 import { spelledJson } from '../../data/text/spelled-json.ts';
 import type { CellValue } from '../../data/text/spelled-values.ts';
 import { cellDataType, excerpt, type GivenTypes, givenType, missingColumn } from '../../data/text/text-cells.ts';
+import { asMixed, mixedField } from '../../data/xlsx/mixed-columns.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import { unreadable } from '../terminal/file-source.ts';
-import { commonType, converted } from './common-type.ts';
 import { partitionKeys, type TableFile } from './table-files.ts';
 
 /** Maximum warnings shown, since a thousand files of one export may all have the same one. */
 const FILE_WARNINGS_SHOWN = 10;
+
+/** The types that the values in the names of folders may have, narrowest first. */
+const KEY_TYPES = ['int64', 'float64', 'bool'] as const;
 
 interface JoinedFiles {
   /** Returns the table as an Arrow stream. May be called again. @throws PolarisError with the name of the file */
@@ -59,6 +65,8 @@ interface Part extends Opened {
   readonly schema: Schema;
   /** Columns without any value, whose type means nothing. */
   readonly empty: ReadonlySet<string>;
+  /** For JSON, the keys that some object has as null. */
+  readonly withNulls: ReadonlySet<string>;
   /** The partition keys in the file's path, such as `year=2026`, which apply to all its rows. */
   readonly keys: ReadonlyMap<string, string | null>;
 }
@@ -70,7 +78,14 @@ export async function joinFiles(
   charset: string | null,
 ): Promise<JoinedFiles> {
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
-  const options = { ...reading, charset, types: parseTypes(types ?? null), suggestsDetect: true, isPart: true };
+  const options = {
+    ...reading,
+    charset,
+    types: parseTypes(types ?? null),
+    suggestsDetect: true,
+    isPart: true,
+    marksValues: true,
+  };
   const spellings = new TableSpellings();
   const opened: Opened[] = [];
   for (const file of files) opened.push(await openPart(file, options, spellings));
@@ -118,15 +133,18 @@ async function partOf(file: Opened, options: Options): Promise<Part> {
   try {
     let schema: Schema | null = null;
     let empty: readonly string[] = [];
+    const withNulls = new Set<string>();
     for await (const batch of file.batches()) {
       if (schema === null) empty = batch.schema.fields.map(({ name }) => name);
       schema = batch.schema;
       const columns = columnsOf(batch);
       empty = empty.filter((name) => !hasValues(columns.get(name)!, file, options));
-      if (empty.length === 0) break;
+      for (const field of schema.fields)
+        if (!isOptional(field) && columns.get(field.name)!.nullCount > 0) withNulls.add(field.name);
+      if (empty.length === 0 && file.format !== 'jsonl') break;
     }
     const keys = partitionKeys(file.path);
-    return { ...file, schema: must(schema, 'a table has a batch'), empty: new Set(empty), keys };
+    return { ...file, schema: must(schema, 'a table has a batch'), empty: new Set(empty), withNulls, keys };
   } catch (thrown) {
     throw inFile(file, thrown);
   }
@@ -179,7 +197,7 @@ function lackingColumns(parts: readonly Part[]): string[] {
   const widest = parts.reduce((one, other) => (other.schema.fields.length > one.schema.fields.length ? other : one));
   const names = new Set(widest.schema.names);
   return parts.flatMap(({ path, format, schema }) => {
-    if (format === 'jsonl') return [];
+    if (format === 'jsonl' || schema.fields.length === 0) return [];
     const own = new Set(schema.names);
     const [extra, missing] = [[...own].find((name) => !names.has(name)), [...names].filter((name) => !own.has(name))];
     const list = missing.map((name) => excerpt(String(name)));
@@ -220,9 +238,11 @@ async function commonFields(
 ): Promise<Field[]> {
   const columns = new Map<string, { type: DataType; shown: DataType; from: Part }>();
   const texts = new Set<string>();
+  const mixed = new Set(parts.flatMap(({ schema }) => schema.fields.filter(hasWrittenJson).map(({ name }) => name)));
+  const isMixed = (name: string): boolean => mixed.has(name) && parts.every(({ format }) => format === 'xlsx');
   for (const part of parts) {
     for (const { name, type: shown } of part.schema.fields) {
-      const own = part.empty.has(name) ? new Null() : shown;
+      const own = part.empty.has(name) || isMixed(name) ? new Null() : shown;
       const known = columns.get(name) ?? { type: own, shown, from: part };
       const type = commonType(known.type, own);
       if (type === null) {
@@ -244,7 +264,19 @@ async function commonFields(
     const again = await openPart(part, { ...options, types }, spellings);
     parts[at] = { ...(await partOf(again, options)), keys: part.keys };
   }
-  return Array.from(columns, ([name, { type, shown }]) => new Field(name, DataType.isNull(type) ? shown : type, true));
+  return Array.from(columns, ([name, { type, shown }]) =>
+    isMixed(name)
+      ? mixedField(name)
+      : withCommonMarks(new Field(name, DataType.isNull(type) ? shown : type, true), parts),
+  );
+}
+
+/** Marks a column whose nulls are missing keys in all files. */
+function withCommonMarks(field: Field, parts: readonly Part[]): Field {
+  const { name } = field;
+  const lacks = ({ schema }: Part): boolean => schema.fields.every((own) => own.name !== name || isOptional(own));
+  const isExact = (part: Part): boolean => part.format === 'jsonl' && !part.withNulls.has(name) && !part.keys.has(name);
+  return parts.some(lacks) && parts.every(isExact) ? optionalField(field) : field;
 }
 
 function hasCells({ format }: TableFile): boolean {
@@ -257,19 +289,32 @@ function keyFields(parts: readonly Part[], fields: readonly Field[], types: Give
   return Array.from(names, (name) => {
     const given = givenType(types, name);
     if (given !== undefined) return new Field(name, cellDataType(given), true);
-    const areIntegers = parts.every(({ keys }) => /^(0|-?[1-9]\d{0,17})$/.test(keys.get(name) ?? '0'));
-    return new Field(name, areIntegers ? new Int64() : new Utf8(), true);
+    const keys = parts.flatMap((part) => part.keys.get(name) ?? []);
+    const type = KEY_TYPES.find((one) => keys.every((key) => plainKey(key, one) !== undefined)) ?? 'utf8';
+    return new Field(name, cellDataType(type), true);
   });
 }
 
+/** Returns undefined unless the type keeps what the folder's name says, which it does not for `007` or `1.10`. */
+function plainKey(key: string, type: string): CellValue | undefined {
+  if (type === 'int64') return /^(0|-?[1-9]\d{0,17})$/.test(key) ? BigInt(key) : undefined;
+  if (type === 'bool') return /^(true|false)$/i.test(key) ? key.toLowerCase() === 'true' : undefined;
+  const number = Number(key);
+  const isFloat = type === 'float64' && Number.isFinite(number) && [String(number), `${number}.0`].includes(key);
+  return isFloat ? number : undefined;
+}
+
 function fitted(batch: RecordBatch, part: Part, schema: Schema, options: Options): RecordBatch {
-  const columns = columnsOf(batch);
+  const columns = columnsOf(schema.fields.some(hasSheetValues) ? batch : withUnquoted(batch));
   const isSame =
     sameSchema(batch.schema, part.schema) &&
     ![...part.empty].some((name) => hasValues(columns.get(name)!, part, options));
   if (!isSame) throw new PolarisError('FILE_FAILED', 'it has changed while it was read');
-  const data = schema.fields.map(({ name, type }) => {
+  const own = new Map(batch.schema.fields.map((field) => [field.name, field]));
+  const data = schema.fields.map((field) => {
+    const { name, type } = field;
     const column = columns.get(name);
+    if (column !== undefined && hasSheetValues(field)) return asMixed(own.get(name)!, column);
     if (column === undefined || (part.empty.has(name) && typeText(column.type) !== typeText(type))) {
       const key = column === undefined ? (part.keys.get(name) ?? null) : null;
       return dataOf(type, new Array(batch.numRows).fill(keyValue(key, name, type, options)));
@@ -293,6 +338,8 @@ function keyValue(key: string | null, name: string, type: DataType, { types, ...
     }
   }
   if (typeText(type) === 'int64' && /^-?\d{1,18}$/.test(key)) return BigInt(key);
+  const value = plainKey(key, typeText(type));
+  if (value !== undefined) return value;
   throw new PolarisError('BAD_SCHEMA', `column ${excerpt(name)} is in its path, and ${typeText(type)} in other files`);
 }
 

@@ -171,7 +171,8 @@ export async function readInput(
         throw /[,;\t]/.test(first[0] ?? '') ? withCsvAdvice(label, thrown) : thrown;
       }),
     warnOfNulls() {
-      if (reportedKeys !== undefined && reportedKeys.length > 0) warnOfInput(missingAsNull(reportedKeys));
+      const blurred = reportedKeys?.filter(({ hasNull }) => hasNull) ?? [];
+      if (blurred.length > 0) warnOfInput(missingAsNull(blurred));
     },
     async asText(wanted) {
       const given = (await import('../../data/text/parse-types.ts')).parseTypes(options.types ?? null);
@@ -227,7 +228,7 @@ async function readHere<T>(
     import('../../data/text/parse-types.ts'),
     import('../../data/table-limits.ts'),
   ]);
-  const options = { ...reading, format: formatOf(contentType), types: parseTypes(types ?? null) };
+  const options = { ...reading, format: formatOf(contentType), types: parseTypes(types ?? null), marksValues: true };
   const headers = { 'content-type': contentType };
   const read = async (batches: BatchSource) => ({ value: await use(batches) });
   return (await readBody(headers, body, { ...options, spoolDir: tmpdir(), limits: ANY_TABLE }, read)).value;
@@ -267,8 +268,7 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
     io.stderr.write('Reading the input from the terminal; end it with Ctrl-D.\n');
   if (format === 'text') {
     const pieces = typeof source === 'function' ? source() : source;
-    // Require a byte order mark for UTF-16, since short NUL-separated values look like it.
-    return listOf(decodeText(pieces, { charset, bytesMax: BLOB_BYTES_MAX, needsMark: true }), args, leavesOut);
+    return listOf(decodeText(pieces, { charset, bytesMax: BLOB_BYTES_MAX }), args, leavesOut);
   }
   const spelling = ['csv', 'jsonl', 'xlsx'].includes(format) ? { asWritten: true } : {};
   return {

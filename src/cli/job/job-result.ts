@@ -136,7 +136,11 @@ async function writeResult(
   }
   if (args['follow'] === true) {
     const follower = new ResultFollower(client, job, { ...options, ...(format !== 'raw' && { shownAs: format }) });
-    await write(null, followed(follower, { form, job, mayBeEmpty: format === 'raw' }));
+    async function* empty(): AsyncGenerator<Uint8Array> {
+      if (format === 'raw') return;
+      yield* inForm(target, (await client.results.get(job, { accept: acceptOf(target), ...options })).body, form);
+    }
+    await write(null, followed(follower, { form, job }, empty));
     return 0;
   }
   if (format === 'raw' && info.rows === 0) {
@@ -157,7 +161,8 @@ async function writeResult(
 /** Throws after the last row unless the result is complete, so that a file is not replaced. */
 async function* followed(
   follower: ResultFollower,
-  { form, job, mayBeEmpty }: { readonly form: ResultForm; readonly job: string; readonly mayBeEmpty: boolean },
+  { form, job }: { readonly form: ResultForm; readonly job: string },
+  withoutBatches: () => AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
   yield* follower.bytes(form);
   const subject = `the result of job ${job} is incomplete`;
@@ -166,8 +171,8 @@ async function* followed(
     const why = follower.end?.state === 'done' ? 'it has ended unverified' : 'some of its ranges failed';
     throw new PolarisError('FAILED_RANGES', `${subject}: ${why}`);
   }
-  if (!follower.hasBatch && !mayBeEmpty)
-    throw new PolarisError('NO_RESULT', `the requested points of job ${job} have no output`);
+  // A result without batches is an empty table, or none at all. Its route tells which.
+  if (!follower.hasBatch) yield* withoutBatches();
 }
 
 /** An incomplete result is not a success: a script would continue with it. */

@@ -21,7 +21,8 @@ import { duckdbType, TooFine, writeVector } from './vectors/write-vectors.ts';
  */
 export interface TableRows {
   readonly schema: Schema;
-  batches(): BatchSource;
+  /** @param wanted the columns that are loaded. The others may have any type. */
+  batches(wanted: readonly Field[]): BatchSource;
 }
 
 export interface LoadedTable {
@@ -99,7 +100,7 @@ export class LoadedTables {
     const appender = await this.#connection.createAppender(name);
     let bytes = 0;
     try {
-      for await (const { schema, data, numRows: length } of rows.batches()) {
+      for await (const { schema, data, numRows: length } of rows.batches(stored.map(([, field]) => field))) {
         const places = new Map<string | null, number>(schema.fields.map((field, at) => [field.name, at]));
         const missing = makeColumn({ type: new Null(), length, nullCount: length });
         const values = names.map((one) => [one ?? '', data.children[places.get(one) ?? -1] ?? missing] as const);

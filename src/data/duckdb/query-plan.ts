@@ -89,7 +89,7 @@ class Planner {
     const { database } = this.#engine;
     const rows = await this.#engine.load(statement, PLAN_TABLES.rows, this.#dataset, {
       schema: this.#schema,
-      batches: sourceOf,
+      batches: () => sourceOf(),
     });
     this.#tables.set(this.#dataset, rows).set(PLAN_TABLES.rows, rows);
     const { tree, columns, zone } = described(await this.#engine.bind(statement, this.#tables));
@@ -106,7 +106,7 @@ class Planner {
       const answers = await this.#engine.tables.load(
         PLAN_TABLES.answers,
         this.#dataset,
-        { schema, batches: sourceOf },
+        { schema, batches: () => sourceOf() },
         schema.fields,
       );
       this.#tables.set(PLAN_TABLES.answers, answers);

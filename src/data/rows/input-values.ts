@@ -10,12 +10,20 @@
 import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { bitsOf, elementOf, fieldsOf, kindOf, unitOf } from '../arrow/column-type.ts';
 import { type StructValue, scanningReader, type Value, withNulls } from '../arrow/column-values.ts';
-import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../text/as-written.ts';
+import {
+  hasSheetValues,
+  hasWrittenJson,
+  hasWrittenNumbers,
+  isOptional,
+  isSheetMoment,
+  meaningOf,
+} from '../text/as-written.ts';
 import { entriesOf, isJson, isObject, type Json, parseJson } from '../text/json-parser.ts';
 import { parseCell } from '../text/text-cells.ts';
 import { floor, shortestOf, textOf } from '../text/value-text.ts';
 import { type ReadRow, rowBuilder } from './row-builder.ts';
 import { spelledDate } from './tagged-json.ts';
+import { asItemType, TYPED_ARRAYS, VIEW_TYPE } from './typed-lists.ts';
 
 type Convert = (value: Value) => unknown;
 
@@ -24,9 +32,16 @@ interface Reading {
   readonly isSaved?: boolean;
 }
 
-/** Gives each row as a new object. */
+/** Gives each row as a new object, without the keys that its JSON lacked. */
 export function rowReader(batch: RecordBatch): ReadRow {
-  return objectReader(batch, {});
+  const read = objectReader(batch, {});
+  const optional = batch.schema.fields.filter(isOptional).map(({ name }) => name);
+  if (optional.length === 0) return read;
+  return (index) => {
+    const row = read(index);
+    for (const name of optional) if (row[name] === null) delete row[name];
+    return row;
+  };
 }
 
 /** Like `rowReader`, for rows that job code has emitted or saved. */
@@ -41,7 +56,7 @@ function objectReader({ schema, data }: RecordBatch, reading: Reading): ReadRow 
 }
 
 export function plainReader(field: Field, data: Data, reading: Reading = {}): (index: number) => unknown {
-  const convert = writtenConverter(field) ?? converter(field.type, reading);
+  const convert = writtenConverter(field) ?? fieldConverter(field, reading);
   const read = convert === exactInteger ? integerReader(data) : scanningReader(data);
   if (convert === unchanged || convert === exactInteger) return read;
   return (index) => {
@@ -80,7 +95,7 @@ export function writtenKind(field: Field): 'number' | 'boolean' | 'json' | null 
 function writtenConverter(field: Field): Convert | null {
   switch (writtenKind(field)) {
     case 'json':
-      return (text) => jsonValue(text as string);
+      return (text) => (hasSheetValues(field) ? sheetValue : jsonValue)(text as string);
     case 'boolean':
       return (text) => (text === '' ? null : (parseCell('bool', text as string) ?? text));
     case 'number': {
@@ -91,6 +106,17 @@ function writtenConverter(field: Field): Convert | null {
     case null:
       return null;
   }
+}
+
+/** Restores the typed arrays that a job has emitted. Saved rows have their own text for them (original-rows.ts). */
+function fieldConverter(field: Field, reading: Reading): Convert {
+  const convert = converter(field.type, reading);
+  const view = reading.isSaved === true ? null : asItemType(field.metadata.get(VIEW_TYPE));
+  if (view === null || kindOf(field.type) !== 'list') return convert;
+  return (value) => {
+    const items = convert(value) as unknown[];
+    return items.every((item) => typeof item === 'number') ? new TYPED_ARRAYS[view](items) : items;
+  };
 }
 
 function converter(type: DataType, reading: Reading): Convert {
@@ -140,7 +166,7 @@ function converter(type: DataType, reading: Reading): Convert {
 
 function childConverter(field: Field, reading: Reading): Convert {
   const convert: Convert =
-    writtenKind(field) === 'json' ? (text) => jsonValue(text as string) : converter(field.type, reading);
+    writtenKind(field) === 'json' ? (text) => jsonValue(text as string) : fieldConverter(field, reading);
   return (value) => (value === null ? null : convert(value));
 }
 
@@ -172,6 +198,12 @@ function dateOf(ms: number, text: string): Date | string {
   const date = new Date(ms);
   if (Number.isNaN(date.getTime())) return text;
   return date.toISOString() === text ? date : spelledDate(ms, text);
+}
+
+/** A date of a sheet has no time zone, and is read as UTC like a column of them. */
+function sheetValue(text: string): unknown {
+  if (!isSheetMoment(text)) return jsonValue(text);
+  return dateOf(Date.parse(text.includes('T') ? `${text}Z` : text), text);
 }
 
 /** Parses JSON. Text that is not valid JSON is returned unchanged. */

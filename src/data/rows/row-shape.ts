@@ -35,7 +35,15 @@ import { computedField, fieldOf, floatsField, jsonField, withMarks } from '../te
 import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
 import { type Cell, endOfRun, type FlatRows, tooManyColumns } from './plain-rows.ts';
-import { asItemType, hasFloats, ITEM_TYPE, type ItemType, isNumberList, type NumberListCell } from './typed-lists.ts';
+import {
+  asItemType,
+  hasFloats,
+  ITEM_TYPE,
+  type ItemType,
+  isNumberList,
+  type NumberListCell,
+  VIEW_TYPE,
+} from './typed-lists.ts';
 
 /** A nested object with more keys is treated as a map and stored as JSON, since as columns it would be mostly null. */
 const NESTED_KEYS_MAX = 256;
@@ -100,6 +108,8 @@ export class RowShape {
   #scale = 0;
   /** The dtype shared by all arrays that these values came from, or null if none. Undefined before the first value. */
   #itemType: ItemType | null | undefined;
+  /** Like `#itemType`, for the kind of typed array that all these lists were. */
+  #view: ItemType | null | undefined;
   readonly #children = new Map<string, RowShape>();
 
   addRows({ keys, cells }: FlatRows): void {
@@ -129,7 +139,10 @@ export class RowShape {
     if (value === null) return;
     const kind = this.#widen(kindOfCell(value));
     if (kind === 'list') {
-      this.#child(ELEMENT).#addItems(value as readonly Cell[] | NumberListCell);
+      const list = value as readonly Cell[] | NumberListCell;
+      this.#child(ELEMENT).#addItems(list);
+      if (isNumberList(list)) this.#addView(list.view);
+      else if (list.length > 0) this.#addView(null);
     } else if (kind === 'object') {
       for (const [name, item] of value as ReadonlyMap<string, Cell>) this.#child(name).#add(item);
       this.#bound();
@@ -180,7 +193,10 @@ export class RowShape {
     const kind = this.#widen(kindOfField(field));
     if (kindOfField(field) !== 'none') this.#addItemType(markedItemType(field));
     if (kind === 'decimal') this.#scale = Math.max(this.#scale, decimalOf(field).scale);
-    if (kind === 'list' && kindOf(field.type) === 'list') this.#child(ELEMENT).#addField(elementOf(field.type));
+    if (kind === 'list' && kindOf(field.type) === 'list') {
+      this.#child(ELEMENT).#addField(elementOf(field.type));
+      if (kindOfField(elementOf(field.type)) !== 'none') this.#addView(asItemType(field.metadata.get(VIEW_TYPE)));
+    }
     if (kind !== 'object' || kindOf(field.type) !== 'struct') return;
     this.#addFields(field.type.children);
     this.#bound();
@@ -188,6 +204,10 @@ export class RowShape {
 
   #addItemType(type: ItemType | null): void {
     this.#itemType = this.#itemType === undefined || this.#itemType === type ? type : null;
+  }
+
+  #addView(view: ItemType | null): void {
+    this.#view = this.#view === undefined || this.#view === view ? view : null;
   }
 
   #itemField(whole: DataType): Field {
@@ -221,7 +241,10 @@ export class RowShape {
   #field(name: string, whole: DataType): Field {
     const kind = this.#kind;
     const noted = (type: DataType) => withMarks(new Field(name, type), [KIND_KEY, kind]);
-    if (kind === 'list') return new Field(name, new List(this.#child(ELEMENT).#itemField(whole)), true);
+    if (kind === 'list') {
+      const list = new Field(name, new List(this.#child(ELEMENT).#itemField(whole)), true);
+      return this.#view ? withMarks(list, [VIEW_TYPE, this.#view]) : list;
+    }
     if (kind === 'whole') return noted(whole);
     if (kind === 'decimal')
       return decimalField(leafField(name, 'text'), new Decimal(this.#scale, DECIMAL_DIGITS_MAX, 128));

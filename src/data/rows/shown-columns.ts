@@ -6,6 +6,7 @@
 
 import { Bool, type Data, Field, Float64, type RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
+import { SHOWN_AS_VALUES } from '../../protocol/api/media-types.ts';
 import { dataOf, mapColumns, mapValues } from '../arrow/column-builder.ts';
 import { kindOf, typeText } from '../arrow/column-type.ts';
 import type { Value } from '../arrow/column-values.ts';
@@ -17,7 +18,7 @@ import { plainReader, writtenKind } from './input-values.ts';
 import { cellOf } from './plain-rows.ts';
 import { cellText, loaderFor, mixedCell } from './row-batches.ts';
 import { kindOfField } from './row-shape.ts';
-import { isMixed, markedField, mixedListField, typedField } from './shown-fields.ts';
+import { isMixed, markedField, mixedListField, mixedValuesField, typedField } from './shown-fields.ts';
 
 /** @throws PolarisError BAD_DATA as `typedBatch` */
 export async function* shownAs(
@@ -25,6 +26,10 @@ export async function* shownAs(
   batches: BatchSource,
 ): BatchSource {
   if (format.name === 'jsonl') return yield* batches;
+  if (format.name === SHOWN_AS_VALUES) {
+    for await (const batch of batches) yield withMixedValues(batch);
+    return;
+  }
   const shownField = format.isText === true ? unquotedField : format.name === 'xlsx' ? sheetField : typedField;
   // An Arrow stream keeps the input's spelling, because clients convert it to CSV.
   const isTypedFile = format.name === 'parquet' || format.name === 'arrow-file';
@@ -76,6 +81,19 @@ export function withMixedLists(batch: RecordBatch): RecordBatch {
   return converted(batch, mixedListField);
 }
 
+/**
+ * Like `typedBatch`, for code that gets plain values, and so the type of each value in a mixed column.
+ * @throws PolarisError BAD_DATA
+ */
+export function withMixedValues(batch: RecordBatch): RecordBatch {
+  return converted(batch, mixedValuesField);
+}
+
+/** Gives the strings of mixed columns as they are, for a reader that takes all their values as text. */
+export function withUnquoted(batch: RecordBatch): RecordBatch {
+  return converted(batch, unquotedField);
+}
+
 /** Unquotes the strings of top-level mixed columns only, since CSV writes lists and objects as JSON. */
 function unquotedField(field: Field): Field {
   return isMixed(field) ? typedField(field) : field;
@@ -106,6 +124,7 @@ function convertedColumn(column: Data, stored: Field, typed: Field): Data {
 }
 
 function converter(stored: Field, typed: Field): (value: Value) => Value {
+  if (kindOfField(stored) === 'object') return (text) => text;
   if (isMixed(stored)) {
     // In a marked batch, a string keeps its quotes only if it could be taken for an object, a list or a quoted string.
     const needlessQuote = isMixed(typed) ? /^"(?![[{]|\\")/ : /^"/;

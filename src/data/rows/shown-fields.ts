@@ -20,7 +20,7 @@ import {
 } from 'apache-arrow';
 import { kindOf } from '../arrow/column-type.ts';
 import { withMarks } from '../text/as-written.ts';
-import { decimalOf, kindOfField, markedItemType } from './row-shape.ts';
+import { decimalOf, kindOfField, leafField, markedItemType } from './row-shape.ts';
 
 const ITEM_TYPES = {
   ...{ float32: Float32, float64: Float64, int8: Int8, int16: Int16, int32: Int32 },
@@ -43,6 +43,13 @@ export function mixedListField(field: Field): Field {
   return isMixedList(field) ? field : retyped(field, typeOf(field, mixedListField));
 }
 
+/** Like `typedField`, but all mixed values stay as they are stored, and empty objects are marked as JSON. */
+export function mixedValuesField(field: Field): Field {
+  if (isMixed(field)) return field;
+  if (kindOf(field.type) === 'utf8' && kindOfField(field) === 'object') return leafField(field.name, 'mixed');
+  return retyped(field, typeOf(field, mixedValuesField));
+}
+
 /** Returns true if the column, or one within it, has lists such as `[word, count]`. */
 export function hasMixedList(field: Field): boolean {
   return isMixedList(field) || (field.type.children ?? []).some(hasMixedList);
@@ -57,7 +64,9 @@ export function isMixed(field: Field): boolean {
 }
 
 function retyped(field: Field, type: DataType | null): Field {
-  return type === null ? field : new Field(field.name, type, field.nullable);
+  if (type === null) return field;
+  // The mark of typed arrays is that of the list, and holds for any type of its items.
+  return new Field(field.name, type, field.nullable, kindOf(type) === 'list' ? field.metadata : null);
 }
 
 function typeOf(field: Field, childField: (field: Field) => Field): DataType | null {

@@ -4,6 +4,7 @@
  *
  * Outputs store the items like other numbers. A mark restores the dtype of a numpy array in Parquet and Arrow.
  */
+import { classOf } from '../../base/collections/object-kinds.ts';
 import { floatCell, type Spelled } from '../text/spelled-cell.ts';
 
 export const TYPED_ARRAYS = {
@@ -23,6 +24,9 @@ type NumberArray = InstanceType<(typeof TYPED_ARRAYS)[ItemType]>;
 /** Metadata key for the dtype of a list's items. */
 export const ITEM_TYPE = 'polaris.dtype';
 
+/** Metadata key for a list whose values were all typed arrays of one kind, which the next job gets again. */
+export const VIEW_TYPE = 'polaris.view';
+
 /** Rows that were spilled to disk come back without their class, so readers use `isNumberList`. */
 export type NumberListCell = Omit<NumberList, 'toJSON'>;
 
@@ -31,10 +35,13 @@ export class NumberList {
   readonly numbers: NumberArray;
   /** The numpy dtype. Null for numbers from JavaScript, which does not distinguish `2.0` from `2`. */
   readonly dtype: ItemType | null;
+  /** The kind of typed array that JavaScript has given; null for any other list. */
+  readonly view: ItemType | null;
 
-  constructor(numbers: NumberArray, dtype: ItemType | null) {
+  constructor(numbers: NumberArray, dtype: ItemType | null, view: ItemType | null = null) {
     this.numbers = numbers;
     this.dtype = dtype;
+    this.view = view;
   }
 
   toJSON(): number[] {
@@ -59,10 +66,14 @@ export function vectorOf(type: ItemType, bytes: Uint8Array, keepsKinds: boolean)
 /** Shorter lists get no typed array, since copying them is faster than allocating a buffer. */
 const TYPED_LENGTH_MIN = 32;
 
-/** Copies an array or a typed array. Returns null if it is short, or has anything but numbers. */
+/** Copies an array or a typed array. Returns null for a short array, or if it has anything but numbers. */
 export function typedList(items: ArrayLike<unknown>): NumberList | null {
-  if (items.length < TYPED_LENGTH_MIN || typeof items[0] !== 'number') return null;
-  if (ArrayBuffer.isView(items)) return new NumberList(new Float64Array(items as ArrayLike<number>), null);
+  if (typeof items[0] !== 'number') return null;
+  if (ArrayBuffer.isView(items)) {
+    const view = asItemType(classOf(items).replace('Array', '').toLowerCase());
+    return new NumberList(new Float64Array(items as ArrayLike<number>), null, view);
+  }
+  if (items.length < TYPED_LENGTH_MIN) return null;
   const numbers = new Float64Array(items.length);
   for (let at = 0; at < numbers.length; at++) {
     const item = items[at];

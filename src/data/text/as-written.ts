@@ -6,6 +6,8 @@
  * - MARK: the values were numbers. Writers do not quote `1.50` in JSON, and do not append `.0` to `2` in CSV.
  * - JSON_MARK: each text is JSON, and is copied into JSON output verbatim. Text that is not JSON is a plain string.
  * - MEANING_MARK: what all cells of a CSV text column mean. This matters only to functions, which receive values.
+ * - OPTIONAL_MARK: each null stands for a key that a JSON object lacked.
+ * - SHEET_MARK: each text that has the form of a number, date, time or boolean was one in a sheet.
  * - RETURNED_MARK: a function has returned these values.
  */
 
@@ -19,6 +21,8 @@ const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
 const MEANING_MARK = 'polaris:meaning';
 const RETURNED_MARK = 'polaris:returned';
+const OPTIONAL_MARK = 'polaris:optional';
+const SHEET_MARK = 'polaris:sheet-values';
 const TYPED_MARK = 'polaris:typed';
 const COMPUTED_MARK = 'polaris:computed';
 const FLOATS_MARK = 'polaris:floats';
@@ -41,6 +45,8 @@ export interface Reading extends Omit<TableReading, 'types'> {
   readonly spellings?: PartSpellings | undefined;
   /** A column is text unless its type keeps the spelling of every value, and empty lines of CSV are skipped. */
   readonly asWritten?: boolean | undefined;
+  /** Whether marks record missing keys of JSON and mixed columns of sheets. The columns of a stream have no marks. */
+  readonly marksValues?: boolean | undefined;
   /** Whether a warning counts the empty lines. By default it does for a table that is read as written. */
   readonly countsEmptyLines?: boolean | undefined;
   /** For an append: the table's column names, which are used if the CSV has no header. */
@@ -134,6 +140,34 @@ export function isComputed({ metadata }: Field): boolean {
 
 export function hasWrittenJson({ metadata }: Field): boolean {
   return metadata.has(JSON_MARK);
+}
+
+export function sheetValuesField(field: Field): Field {
+  return withMarks(field, [SHEET_MARK, 'true']);
+}
+
+export function hasSheetValues({ metadata }: Field): boolean {
+  return metadata.has(SHEET_MARK);
+}
+
+/** Returns true if a text of a column with SHEET_MARK is a date or a timestamp. */
+export function isSheetMoment(text: string): boolean {
+  return /^\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d(\.\d+)?)?$/.test(text);
+}
+
+export function optionalField(field: Field): Field {
+  return withMarks(field, [OPTIONAL_MARK, 'true']);
+}
+
+export function isOptional({ metadata }: Field): boolean {
+  return metadata.has(OPTIONAL_MARK);
+}
+
+/** The inverse of `optionalField`. */
+export function requiredField(field: Field): Field {
+  if (!isOptional(field)) return field;
+  const marks = [...field.metadata].filter(([key]) => key !== OPTIONAL_MARK);
+  return new Field(field.name, field.type, field.nullable, new Map(marks));
 }
 
 /** Returns the field as a nullable one, with these further entries in its metadata. */

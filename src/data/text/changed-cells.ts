@@ -1,13 +1,14 @@
 /**
  * Finds cells that lose more than their spelling when they become numbers.
  *
- * A decimal whose float lacks some of its digits is refused. `12E3` and `007` may be numbers or product codes, which
+ * A number whose float lacks some of its digits needs a decimal type. `12E3` and `007` may be numbers or product codes, which
  * only the user knows, so the first such cell of each column is reported.
  */
 
 import { PolarisError } from '../../base/errors.ts';
 import { significantDigits } from '../../base/text/json-numbers.ts';
 import type { CsvRows } from './csv-records.ts';
+import { LateTypeError } from './late-type.ts';
 import { type CellType, excerpt } from './text-cells.ts';
 
 export interface ChangedCell {
@@ -107,7 +108,7 @@ export function blurredError(cells: readonly ChangedCell[]): PolarisError {
  * @param cells have the type `utf8` if they lie in a list or an object, for which no other type can be given
  * @param isTyped whether the columns are those of a stream, which cannot get another type
  */
-export function roundedError(cells: readonly ChangedCell[], isTyped: boolean): PolarisError {
+function roundedError(cells: readonly ChangedCell[], isTyped: boolean): PolarisError {
   const keep = `keep them with --types "${typesOf(cells, 'utf8')}"`;
   const accept = `accept the rounding with --types "${typesOf(cells)}"`;
   const isNested = cells.some(({ type }) => type === 'utf8');
@@ -117,6 +118,12 @@ export function roundedError(cells: readonly ChangedCell[], isTyped: boolean): P
     'BAD_DATA',
     `A float would lose digits: ${examplesOf(cells)}; ${isTyped ? ofStream : ofTable}.`,
   );
+}
+
+/** Reading all rows may find a decimal type for the column, unless it has its type already, or is nested. */
+export function lateRoundedError(cells: readonly ChangedCell[], isTyped: boolean): PolarisError {
+  const error = roundedError(cells, isTyped);
+  return isTyped || cells.some(({ type }) => type === 'utf8') ? error : new LateTypeError(error);
 }
 
 function examplesOf(cells: readonly ChangedCell[], shown: (cell: string) => string = excerpt): string {

@@ -42,8 +42,8 @@ export function detectLayout(
   headless: Headless | null = null,
   hasQuotes = true,
 ): CsvLayout {
-  const lineEnd = !sample.includes('\n') && sample.includes('\r') ? '\r' : '\n';
   const text = sample.toString('utf8');
+  const lineEnd = lineEndOf(text, hasQuotes);
   if (CODE_FENCE.test(text)) {
     throw new PolarisError(
       'BAD_DATA',
@@ -83,6 +83,14 @@ export function detectLayout(
   // Prefer semicolons and tabs: without a header, the commas of `1,5;2,5` split the rows just as evenly.
   const others = possible.filter(({ separator, fit }) => (separator === ';' || separator === '\t') && fit === 3);
   return best(others.length > 0 && !/\D,|,\D/.test(text) ? others : possible);
+}
+
+/** Lines end with CR if no LF separates them. A quoted cell may have one, and an editor may have added a last one. */
+function lineEndOf(text: string, hasQuotes: boolean): Dialect['lineEnd'] {
+  if (!text.includes('\r')) return '\n';
+  const unquoted = hasQuotes ? text.replace(/(?<=^|[,;\t|\r\n])(?:"[^"]*")+/g, '""') : text;
+  const lines = unquoted.replace(/[\r\n]+$/, '');
+  return !lines.includes('\n') && (lines.includes('\r') || !unquoted.includes('\n')) ? '\r' : '\n';
 }
 
 /** A header followed by this many rows of equal width counts as a table, whatever precedes it. */

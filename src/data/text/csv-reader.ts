@@ -10,17 +10,18 @@ import { batchOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, meaningField, type Reading } from './as-written.ts';
-import { type ChangedCell, roundedError } from './changed-cells.ts';
+import { type ChangedCell, lateRoundedError } from './changed-cells.ts';
 import { ColumnProfile } from './column-profile.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
 import { CsvColumn, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
 import { type CsvRows, isEmptyText } from './csv-records.ts';
 import { CsvTable } from './csv-table.ts';
+import { DecimalColumns } from './decimal-columns.ts';
 import { detectionWarning, serialWarning, suggestion, TotalRow } from './detection-warnings.ts';
 import type { Fact } from './spelled/conventions.ts';
 import { SpelledColumn } from './spelled-column.ts';
 import { strayWarning } from './stray-cells.ts';
-import { type CellKind, cellDataType, type GivenTypes, givenType } from './text-cells.ts';
+import { type CellKind, type CellType, cellDataType, type GivenTypes, givenType } from './text-cells.ts';
 import { ThousandsPoints } from './thousands-points.ts';
 
 /** What is known of a column from its cells so far. */
@@ -74,10 +75,34 @@ export async function* readCsv(
 export async function inferCsv(source: ByteSource, types: GivenTypes = {}, reading: Reading = {}): Promise<CsvKinds> {
   const table = new CsvTable(types, reading);
   let kinds: CsvKinds | null = null;
-  for await (const rows of table.rows(source)) kinds = withRows(kinds ?? kindsOf(table, types, reading), rows, table);
+  const digits = reading.isAppend === true ? null : new DecimalColumns();
+  for await (const rows of table.rows(source)) {
+    kinds = withRows(kinds ?? kindsOf(table, types, reading), rows, table);
+    if (digits !== null) for (const [at, column] of kinds.entries()) addDigits(digits, column, rows, at);
+  }
   kinds ??= kindsOf(table, types, reading);
   reading.spellings?.note(kinds.map(spellingOf), table.separator);
-  return kinds;
+  const floats = new Set(kinds.flatMap(({ name, kind }) => (kind === 'float' || kind === 'comma-float' ? name : [])));
+  const decimals = digits?.types((name) => floats.has(name)) ?? {};
+  return kinds.map((column, at) => asDecimal(column, at, givenType(decimals, column.name)));
+}
+
+function addDigits(digits: DecimalColumns, column: ColumnKind, rows: CsvRows, at: number): void {
+  const { name, profile, asWritten, kind } = column;
+  if (profile !== null || asWritten || kind === 'text' || kind === 'bool') return;
+  const { bytes, bounds, width, count } = rows;
+  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    const cell = bytes.toString('latin1', bounds[bound], bounds[bound + 1]);
+    digits.add(name, cell.includes(',') ? cell.replaceAll('.', '').replace(',', '.') : cell);
+  }
+}
+
+function asDecimal(column: ColumnKind, at: number, given: CellType | undefined): ColumnKind {
+  if (given === undefined) return column;
+  const { name, kind } = column;
+  const decimalMark = kind === 'comma-float' ? 'comma' : 'point';
+  const profile = new ColumnProfile({ name, at, given, isNumbersOnly: true, dateOrder: undefined, decimalMark });
+  return { ...column, profile };
 }
 
 /** Returns the initial state of each column. A decimal mark applies to all numbers, even without `detect`. */
@@ -232,7 +257,7 @@ class BatchReader {
     }
     for (const { profile } of this.kinds) profile?.requireMeaning({ separator, marks, detects: detect !== undefined });
     const rounded = this.columns.flatMap(({ changes }) => changes.rounded ?? []);
-    if (rounded.length > 0) throw roundedError(rounded, this.#reading.isAppend === true);
+    if (rounded.length > 0) throw lateRoundedError(rounded, this.#reading.isAppend === true);
   }
 }
 

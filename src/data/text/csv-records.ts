@@ -2,7 +2,7 @@
  * Splits CSV into rows of cells (RFC 4180), with any separator.
  *
  * A quoted cell may contain separators, line ends and doubled quotes. Rows end with LF or CRLF, or with CR in files
- * without LF. An empty line is a row without cells. A quote inside an unquoted cell is an ordinary character, as in
+ * that have no LF between rows. An empty line is a row without cells. A quote inside an unquoted cell is an ordinary character, as in
  * common spreadsheets; in a dialect without quotes, every quote is.
  *
  * Cells are positions in the received bytes, so that numbers and texts become columns without a string for each cell.
@@ -236,6 +236,8 @@ export class CsvRecords {
 
   end(): void {
     this.#isWhole = true;
+    // An editor may have added LF to the last line of a file with CR.
+    while (this.#lineEnd === CR && this.#filled > this.#at && this.bytes[this.#filled - 1] === LF) this.#filled--;
   }
 
   /** Finds the next row and holds its cells; false if no complete row is left. */

@@ -10,7 +10,7 @@ import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, lowerHeader, SEPARAT
 import { HEADER_SAMPLE_ROWS, headerWarning, requireHeader } from './csv-header.ts';
 import { type Cells, CsvRecords, type CsvRows, isBlankCell, isEmptyText, NO_QUOTES_ADVICE } from './csv-records.ts';
 import { JoinedLines } from './joined-lines.ts';
-import { lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
+import { CHARSET_ADVICE, lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { INFER_ROWS_MAX } from './row-chunks.ts';
 import { EmptyLines, nothingBelow, withEmptiedLines } from './skipped-lines.ts';
 import { excerpt, type GivenTypes, missingColumn } from './text-cells.ts';
@@ -90,6 +90,7 @@ export class CsvTable {
     let sample = Buffer.alloc(0);
     const { header, names, sheetTypes, quotes, skipRows = 0, onLongLine } = this.#reading;
     const begin = (isWhole: boolean): CsvRecords => {
+      if (!this.#isSheet) requireNoNul(sample, header !== false);
       const headless = header === false ? { width: names?.length } : null;
       this.#layout = sheetTypes === undefined ? detectLayout(sample, isWhole, headless, quotes) : SHEET_LAYOUT;
       if (quotes === undefined && sheetTypes === undefined) this.#joined = new JoinedLines(this.#layout);
@@ -115,8 +116,8 @@ export class CsvTable {
     // A pipe without a header may send a group of empty rows.
     if (this.#reading.header === false && this.#reading.names !== undefined) this.#names = this.#reading.names;
     else if (skipRows > 0) throw nothingBelow(`line ${skipRows} of the file`);
-    else if (this.#reading.header === false) throw new PolarisError('BAD_DATA', 'The file is empty.');
-    else throw new PolarisError('BAD_DATA', 'The file is empty; CSV must begin with a line of column names.');
+    // An empty file is a table without rows, whose only columns are those with a given type.
+    else this.#names = Object.keys(this.#types);
   }
 
   /** Like `#groups`, but suggests `--skip-rows` if text above the table has caused a misleading parse error. */
@@ -301,6 +302,17 @@ export class CsvTable {
     for (let cell = first; cell < cells && isComplete; cell++) if (isEmptyText(row, cell)) return false;
     return true;
   }
+}
+
+/**
+ * UTF-16 without a byte order mark is often valid UTF-8, with a NUL beside each letter. The first line is checked
+ * before it is parsed, since NULs beside quotes and separators would cause a misleading error.
+ */
+function requireNoNul(sample: Buffer, hasHeader: boolean): void {
+  const nul = sample.indexOf(0);
+  if (nul < 0 || /[^\r\n][\r\n]/.test(sample.toString('latin1', 0, nul))) return;
+  const place = hasHeader ? 'The header' : 'The first row';
+  throw new PolarisError('BAD_DATA', `${place} has a NUL character; ${CHARSET_ADVICE}.`);
 }
 
 function cellsText(count: number): string {

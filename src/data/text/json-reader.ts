@@ -2,7 +2,7 @@
  * Reads JSON: objects whose keys are the columns, one per line, over several lines, or in an array. Column types are
  * given by the user or inferred from the values.
  *
- * Columns are in the order in which their keys first occur. A missing key is null. Lists become lists and objects
+ * Columns are in the order in which their keys first occur. A missing key is null, in a marked column. Lists become lists and objects
  * become structs, down to SCHEMA_DEPTH_MAX levels. Types are inferred from the first rows, since batches are passed on
  * while the file arrives. A later key or a value of another type is a `LateTypeError`, after which `inferJson` finds
  * the types that fit the whole file.
@@ -17,8 +17,9 @@ import { batchOf, dataOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
-import { fieldOf, jsonField, type Reading } from './as-written.ts';
-import { blurredError, type ChangedCell, roundedError } from './changed-cells.ts';
+import { fieldOf, jsonField, optionalField, type Reading } from './as-written.ts';
+import { blurredError, type ChangedCell, lateRoundedError } from './changed-cells.ts';
+import { DecimalColumns } from './decimal-columns.ts';
 import { peekLines, readElements } from './json-elements.ts';
 import { type IsNested, requireOutline, tooManyColumns } from './json-outline.ts';
 import {
@@ -36,7 +37,7 @@ import { decodedLength, LONG_STRING_BYTES, type LongStrings, splitLongStrings } 
 import { KeyCounts } from './key-counts.ts';
 import { GROWING_KEYS, KeyGrowth } from './key-growth.ts';
 import { LateTypeError } from './late-type.ts';
-import { LONG_LINE_BYTES, readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
+import { CHARSET_ADVICE, LONG_LINE_BYTES, readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { mayBeRounded, roundedCells } from './rounded-json.ts';
 import { chunksOf, type Row } from './row-chunks.ts';
 import { EmptyLines } from './skipped-lines.ts';
@@ -89,37 +90,62 @@ interface JsonRow extends Row<JsonObject> {
 type TakesText = (name: string) => boolean;
 
 /** What the values of each column are. */
-export type JsonShapes = ReadonlyMap<string, ColumnShape>;
+export interface JsonShapes extends ReadonlyMap<string, ColumnShape> {
+  /** The keys that some objects of the whole file lack, and none has as null. */
+  readonly optional?: ReadonlySet<string> | undefined;
+  /** The types of the columns whose numbers a float would round. */
+  readonly decimals?: GivenTypes;
+}
 
 /** @param inferred the shapes of the whole file if it was read before, or of the table that it continues */
 export async function* readJsonLines(
   source: ByteSource,
-  types: GivenTypes = {},
+  given: GivenTypes = {},
   inferred?: JsonShapes,
   reading: Reading = {},
 ): BatchSource {
-  const { asWritten = false, isAppend = false, asked = types } = reading;
+  const { asWritten = false, isAppend = false, asked = given } = reading;
+  const types = { ...inferred?.decimals, ...given };
   let columns: Columns | null = null;
   const changed = new Map<string, ChangedCell>();
   let rounded: readonly ChangedCell[] = [];
   const takesText: TakesText = (name) => columns?.texts.has(name) === true;
   const emptyLines = new EmptyLines();
-  // Do not count keys if empty lines become rows, since each would look like an object that lacks all keys.
-  const keys = asWritten && reading.emptyLines !== true ? new KeyCounts() : null;
+  const keys = keyCountsFor(reading);
+  let optional = inferred?.optional;
   for await (const chunk of chunksOf(readRows(source, types, reading, takesText, emptyLines))) {
-    columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten);
+    keys?.add(chunk);
+    if (keys !== null && reading.marksValues === true && inferred?.optional === undefined) {
+      optional ??= keys.optional();
+      requireSameOptional(optional, keys.optional(), chunk);
+    }
+    columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten, optional);
     if (asWritten) noteBlurred(changed, columns.shapes, chunk);
     else if (rounded.length === 0) rounded = roundedCells(chunk, types, asked);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
     for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), reading);
-    keys?.add(chunk);
   }
-  if (keys !== null) reading.onMissingKeys?.(keys.missing());
+  if (keys !== null && asWritten) reading.onMissingKeys?.(keys.missing());
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
   // These wait for the last row, since a later one may give the column a shape that keeps its values.
   if (changed.size > 0) throw blurredError([...changed.values()]);
-  if (rounded.length > 0) throw roundedError(rounded, isAppend);
+  if (rounded.length > 0) throw lateRoundedError(rounded, isAppend);
   reading.onWarnings?.(asWritten && emptyLines.warning !== null ? [emptyLines.warning] : []);
+}
+
+/** Keys are not counted if empty lines become rows, since each would look like an object that lacks all keys. */
+function keyCountsFor({ asWritten, marksValues, emptyLines }: Reading): KeyCounts | null {
+  return (asWritten === true || marksValues === true) && emptyLines !== true ? new KeyCounts() : null;
+}
+
+/** @throws LateTypeError if the marks of the first rows do not fit the rows so far */
+function requireSameOptional(marked: ReadonlySet<string>, found: ReadonlySet<string>, rows: readonly JsonRow[]): void {
+  const name = [...marked, ...found].find((one) => marked.has(one) !== found.has(one));
+  if (name === undefined) return;
+  const place = `After line ${rows[0]!.line - 1}, the key ${excerpt(name)}`;
+  const advice = 'put the folder of the file as a dataset, which reads all rows first';
+  const detail = `${place} is missing or null, unlike in the first rows; ${advice}.`;
+  throw new LateTypeError(new PolarisError('BAD_DATA', detail));
 }
 
 /** Records the first number or boolean of each `blurred` column, which would reach job code as a string. */
@@ -139,8 +165,23 @@ export async function inferJson(
   reading: Reading = {},
 ): Promise<JsonShapes> {
   const inference = new Inference(types);
-  for await (const rows of readRows(source, types, reading, () => false)) inference.add(rows);
-  return inference.shapes;
+  const keys = reading.marksValues === true ? keyCountsFor(reading) : null;
+  const digits = reading.asWritten === true || reading.isAppend === true ? null : new DecimalColumns();
+  for await (const rows of readRows(source, types, reading, () => false)) {
+    inference.add(rows);
+    keys?.add(rows);
+    if (digits !== null) for (const { row, text } of rows) addNumbers(digits, row, text);
+  }
+  const { shapes } = inference;
+  const decimals = digits?.types((name) => shapes.get(name)?.kind === 'float') ?? {};
+  return Object.assign(shapes, { optional: keys?.optional(), decimals });
+}
+
+function addNumbers(digits: DecimalColumns, row: JsonObject, text: string): void {
+  const spellings = mayBeRounded(text) ? spellingsOf(row, text) : null;
+  for (const [name, json] of entriesOf(row)) {
+    if (json !== null && typeof json !== 'object') digits.add(name, spellings?.get(name) ?? String(json));
+  }
 }
 
 /** Finds the keys that some objects lack, without building a table. */
@@ -245,7 +286,8 @@ function objectOf(bytes: Uint8Array, line: number): JsonRow {
   try {
     json = parseJson(text);
   } catch (error) {
-    throw new PolarisError('BAD_DATA', `Line ${line} is not valid JSON: ${excerpt(text)}.`, { cause: error });
+    const advice = line === 1 && text.includes('\0') ? ` It has a NUL character; ${CHARSET_ADVICE}.` : '';
+    throw new PolarisError('BAD_DATA', `Line ${line} is not valid JSON: ${excerpt(text)}.${advice}`, { cause: error });
   }
   if (isObject(json)) return { row: json, line, text, bytes: text.length };
   throw notAnObject(text, line);
@@ -321,7 +363,7 @@ function countOf(shape: ColumnShape): number {
   return isShape(shape) ? columnCount(shape) : 1;
 }
 
-function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean): Columns {
+function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean, optional?: ReadonlySet<string>): Columns {
   const names = new Set([...shapes.keys(), ...Object.keys(types)]);
   const given = Array.from(names, (name) => givenType(types, name));
   const fields = Array.from(names, (name, at) => {
@@ -331,7 +373,7 @@ function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean): C
     const type = cells === undefined && isShape(shape) ? shapeType(shape) : cellDataType(cells ?? 'utf8');
     return fieldOf(name, type, asWritten && (isNumbers(shape) || shape.kind === 'list' || shape.kind === 'struct'));
   });
-  const schema = new Schema(fields);
+  const schema = new Schema(fields.map((field) => (optional?.has(field.name) ? optionalField(field) : field)));
   checkSchema(schema);
   const count = [...names].reduce((sum, name) => sum + countOf(shapes.get(name) ?? UNKNOWN), 0);
   const isText = (name: string, at: number): boolean =>

@@ -14,12 +14,12 @@ import { columnsIn } from '../arrow/column-builder.ts';
 import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
-import { hasWrittenFloats, hasWrittenJson, hasWrittenNumbers } from './as-written.ts';
+import { hasWrittenFloats, hasWrittenJson, hasWrittenNumbers, isOptional } from './as-written.ts';
 import { escaped, escapedSlice, LONG_STRING_BYTES } from './json-strings.ts';
 import { cellBytes, inSlices, isLargeRow, type TextParts, textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
 
-/** @param optionalKeys the columns that a row leaves out where they are null */
+/** @param optionalKeys further columns that a row leaves out where they are null */
 export function writeJsonLines(batches: BatchSource, optionalKeys: readonly string[] = []): ByteSource {
   return textSource(batches, (batch) => {
     if (isLargeRow(batch)) return () => largeLine(batch, optionalKeys);
@@ -30,16 +30,16 @@ export function writeJsonLines(batches: BatchSource, optionalKeys: readonly stri
         read: readBytes ?? transientReader(data),
         write: fieldWriter(field),
         isCopied: readBytes !== null,
-        isOptional: optionalKeys.includes(field.name),
+        mayLack: isOptional(field) || optionalKeys.includes(field.name),
       };
     });
     return (row) => {
       let parts: (string | Uint8Array)[] | null = null;
       let text = '{';
       let comma = '';
-      for (const { key, read, write, isCopied, isOptional } of columns) {
+      for (const { key, read, write, isCopied, mayLack } of columns) {
         const value = read(row);
-        if (value === null && isOptional) continue;
+        if (value === null && mayLack) continue;
         if (isCopied && value !== null) {
           parts ??= [];
           parts.push(`${text}${comma}${key}"`, escaped(value as Buffer));
@@ -55,7 +55,7 @@ export function writeJsonLines(batches: BatchSource, optionalKeys: readonly stri
 function* largeLine(batch: RecordBatch, optionalKeys: readonly string[]): TextParts {
   let before = '{';
   for (const { field, data } of columnsIn(batch)) {
-    if (data.nullCount > 0 && optionalKeys.includes(field.name)) continue;
+    if (data.nullCount > 0 && (isOptional(field) || optionalKeys.includes(field.name))) continue;
     yield `${before}${JSON.stringify(field.name)}:`;
     yield* jsonParts(field, data)(0);
     before = ',';

@@ -26,6 +26,11 @@ export class KeyCounts {
     }
   }
 
+  /** The keys whose nulls all stand for a missing key. */
+  optional(): ReadonlySet<string> {
+    return new Set(this.missing().flatMap(({ name, hasNull }) => (hasNull ? [] : name)));
+  }
+
   missing(): readonly MissingKeyJson[] {
     return [...this.#keys].flatMap(([name, { rows, hasNull }]) => (rows < this.#rows ? { name, hasNull } : []));
   }

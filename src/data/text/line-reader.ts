@@ -106,11 +106,11 @@ function requireLineBytes(bytes: number, number: number, onLongLine?: () => void
   throw new PolarisError('BAD_DATA', `Line ${number} has more than ${LINE_BYTES_MAX} bytes, the maximum for a line.`);
 }
 
+export const CHARSET_ADVICE =
+  'save the file as UTF-8, or name its encoding with --charset, such as windows-1252 or utf-16le (charset in Content-Type)';
+
 function invalidUtf8(number: number): PolarisError {
-  return new PolarisError(
-    'BAD_DATA',
-    `Line ${number} is not valid UTF-8; save the file as UTF-8, or name its charset, such as windows-1252.`,
-  );
+  return new PolarisError('BAD_DATA', `Line ${number} is not valid UTF-8; ${CHARSET_ADVICE}.`);
 }
 
 export function lineFeedsIn(bytes: Uint8Array): number {

@@ -1,91 +1,81 @@
 /**
- * Sheet columns that mix text with numbers, dates or booleans, such as `n/a` or `Total` among amounts, and columns of
- * times.
+ * Sheet columns that mix text, numbers, dates or booleans, such as `n/a` or `Total` among amounts, and columns of times.
  *
- * In a job's input, such a column is stored as text. Marks in the metadata let job code get its numbers and booleans
- * back, as from a mixed column of JSON, and let the xlsx writer restore all values. Where code gets text instead, a
- * warning names the stray cell.
+ * Such a column is stored as text. Marks in the metadata let job code and the xlsx writer restore the value of each cell.
  *
- * Invariant: a column has a mark only if none of its texts looks like a value, so a text never comes back as a number.
+ * Invariant: in a mixed column, a text that looks like another value has quotes, so it never comes back as that value.
  */
 
-import { type Field, type RecordBatch, Schema } from 'apache-arrow';
-import { batchOf } from '../arrow/column-builder.ts';
-import { jsonField, withMarks as withFieldMarks } from '../text/as-written.ts';
+import { type Data, type Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
+import { batchOf, mapValues } from '../arrow/column-builder.ts';
+import { kindOf } from '../arrow/column-type.ts';
+import { leafField } from '../rows/row-shape.ts';
+import { hasWrittenJson, jsonField, sheetValuesField } from '../text/as-written.ts';
 import { isJson } from '../text/json-parser.ts';
-import { excerpt } from '../text/text-cells.ts';
-import type { SheetCell } from './sheet-rows.ts';
+import { textOf } from '../text/value-text.ts';
+import type { CellValue, ValueKind } from './cell-values.ts';
 
-const MARK = 'polaris:sheet-values';
-/** Keeps a warning to a few lines. */
-const COLUMNS_NAMED = 5;
 /** Matches the text of every number, date, time and boolean that is read from a sheet. */
 const VALUE_FORM = /^(-?\d[-+.:\dTe]*|true|false)$/;
 
-/** Counts the cells of one column, in any order. */
+const FAMILIES = {
+  integer: 'number',
+  long: 'number',
+  float: 'number',
+  date: 'moment',
+  timestamp: 'moment',
+  bool: 'bool',
+  text: 'text',
+} as const satisfies Record<ValueKind, string>;
+
+/** Returns true for a text that needs quotes in a mixed column. */
+export function isLookalike({ kind, text, isTime }: CellValue): boolean {
+  return kind === 'text' && isTime !== true && (VALUE_FORM.test(text) || /^\s*["[{]/.test(text) || isJson(text));
+}
+
+/** What the cells of one column are, in any order. */
 export class ColumnMix {
-  #values = 0;
-  #texts = 0;
-  #times = 0;
-  #hasDates = false;
+  readonly #families = new Set<string>();
+  #hasTimes = false;
   #hasLookalike = false;
-  #hasJsonText = false;
-  #first: { readonly row: number; readonly text: string } | null = null;
 
-  add({ kind, text, isTime }: SheetCell, row: number): void {
-    this.#hasDates ||= kind === 'date' || kind === 'timestamp';
-    if (kind !== 'text') this.#values++;
-    else {
-      this.#texts++;
-      if (isTime === true) this.#times++;
-      else this.#hasLookalike ||= VALUE_FORM.test(text);
-      this.#hasJsonText ||= isJson(text);
-      if (this.#first === null || row < this.#first.row) this.#first = { row, text };
-    }
+  add(cell: CellValue): void {
+    this.#families.add(FAMILIES[cell.kind]);
+    this.#hasTimes ||= cell.isTime === true;
+    this.#hasLookalike ||= isLookalike(cell);
   }
 
-  /** The first text, unless most cells are texts, or code gets each cell as it is. */
-  get stray(): { readonly row: number; readonly text: string } | null {
-    return this.#values >= this.#texts && !this.isPlainJson ? this.#first : null;
+  get isMixed(): boolean {
+    return this.#families.size > 1;
   }
 
-  /** Whether the cells that read as JSON are exactly the column's values other than text. */
-  get isPlainJson(): boolean {
-    return this.#values > 0 && !this.#hasDates && !this.#hasJsonText;
-  }
-
-  get canBeRestored(): boolean {
-    return this.#values + this.#times > 0 && !this.#hasLookalike;
+  /** Marks the column, which is read as text. */
+  marked(field: Field): Field {
+    if (this.isMixed && this.#hasLookalike) return mixedField(field.name);
+    if (this.isMixed || !this.#families.has('text')) return sheetValuesField(jsonField(field.name, 'plain'));
+    return this.#hasTimes && !this.#hasLookalike ? sheetValuesField(field) : field;
   }
 }
 
 /** By position, the columns that are text although the user has not said so. */
 export type Mixes = readonly (ColumnMix | undefined)[];
 
-export function mixWarnings(names: readonly string[], mixes: Mixes): string[] {
-  const strays = names.flatMap((name, at) => (mixes[at]?.stray == null ? [] : [{ name, ...mixes[at].stray }]));
-  if (strays.length === 0) return [];
-  const shown = strays.slice(0, COLUMNS_NAMED);
-  const places = shown.map(
-    ({ name, row, text }) => `column ${excerpt(name)} has the text ${excerpt(text)} in row ${row}`,
-  );
-  const more = strays.length > shown.length ? `, and ${strays.length - shown.length} more columns have such cells` : '';
-  const types = shown.map(({ name }) => excerpt(`${name}:utf8`).slice(1, -1));
-  return [
-    `Numbers, dates or booleans are read as text, since ${places.join(', ')}${more}. Correct or empty such cells, or confirm the text with --types "${types}".`,
-  ];
-}
-
 export function withMarks(batch: RecordBatch, mixes: Mixes): RecordBatch {
   const { schema, data, numRows } = batch;
-  if (!mixes.some((mix) => mix?.canBeRestored || mix?.isPlainJson)) return batch;
-  const fields = schema.fields.map((field, at) => {
-    const read = mixes[at]?.isPlainJson ? jsonField(field.name, 'plain') : field;
-    return mixes[at]?.canBeRestored ? withFieldMarks(read, [MARK, 'true']) : read;
-  });
-  return batchOf(new Schema(fields), data.children, numRows);
+  const fields = schema.fields.map((field, at) => mixes[at]?.marked(field) ?? field);
+  const isSame = fields.every((field, at) => field === schema.fields[at]);
+  return isSame ? batch : batchOf(new Schema(fields), data.children, numRows);
 }
 
-export function hasSheetValues({ metadata }: Field): boolean {
-  return metadata.has(MARK);
+/** A mixed column that may have quotes. Formats without mixed columns remove them (rows/shown-columns.ts). */
+export function mixedField(name: string): Field {
+  return sheetValuesField(leafField(name, 'mixed'));
+}
+
+/** Converts a column of scalars from another file of the same table to that of `mixedField`. */
+export function asMixed(field: Field, data: Data): Data {
+  if (hasWrittenJson(field)) return data;
+  if (kindOf(field.type) !== 'utf8') return mapValues(data, new Utf8(), textOf(field.type) ?? String);
+  const quoted = (text: string): string => (isLookalike({ kind: 'text', text }) ? JSON.stringify(text) : text);
+  return mapValues(data, new Utf8(), (text) => quoted(text as string));
 }

@@ -6,13 +6,12 @@
 import type { Field } from 'apache-arrow';
 import { kindOf } from '../arrow/column-type.ts';
 import type { Value } from '../arrow/column-values.ts';
-import { hasWrittenJson, meaningOf } from '../text/as-written.ts';
+import { hasSheetValues, hasWrittenJson, meaningOf } from '../text/as-written.ts';
 import { isJson } from '../text/json-parser.ts';
 import { jsonWriter } from '../text/json-writer.ts';
 import { parseCell } from '../text/text-cells.ts';
 import { shortestOf, textOf } from '../text/value-text.ts';
 import { writtenDigits } from '../text/written-numbers.ts';
-import { hasSheetValues } from './mixed-columns.ts';
 
 /** The number of significant digits that Excel keeps. */
 const EXCEL_DIGITS = 15;

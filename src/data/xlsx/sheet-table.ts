@@ -38,7 +38,7 @@ export class TableFinder {
     else this.#addData(row);
   }
 
-  #addData({ number, cells, uncalculated }: SheetRow): void {
+  #addData({ cells, uncalculated }: SheetRow): void {
     requireResult(uncalculated);
     for (const cell of cells) {
       const { column, kind, text } = cell;
@@ -46,7 +46,7 @@ export class TableFinder {
       if (text.trim() === '') continue;
       this.#kinds[column].add(kind);
       this.#mixes[column] ??= new ColumnMix();
-      this.#mixes[column].add(cell, number);
+      this.#mixes[column].add(cell);
     }
   }
 

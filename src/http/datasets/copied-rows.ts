@@ -8,11 +8,13 @@
  * Loaded on demand, because it needs Arrow.
  */
 import { createHash } from 'node:crypto';
+import { Schema } from 'apache-arrow';
 import type { Handle } from '../../base/tables/handle.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
+import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { stdoutAsText } from '../../data/program-output.ts';
-import { typedBatch, withMixedLists } from '../../data/rows/shown-columns.ts';
+import { typedBatch, withMixedValues } from '../../data/rows/shown-columns.ts';
 import type { ResultTableJson } from '../../protocol/api/datasets.ts';
 import type { ColumnRule, Slice } from '../../state/model/stream-types.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
@@ -37,21 +39,22 @@ export function resultBatches(
   convert = typedBatch,
 ): BatchSource {
   async function* stored(): BatchSource {
+    if (handles.length === 0) return yield emptyBatch(new Schema([]));
     const read = await commonReader(blobStore, handles);
     for (const handle of handles) for await (const batch of read(handle)) yield convert(batch);
   }
-  return joinBatches(raw ? stdoutAsText(stored(), { isStrict: true }) : stored());
+  return joinBatches(raw && handles.length > 0 ? stdoutAsText(stored(), { isStrict: true }) : stored());
 }
 
 /**
  * Copies a result into one blob, and returns its handle. Runs on the leader.
  *
- * @param keepsMixedLists the job restores the type of each item in a list. Other jobs get mixed items as text.
+ * @param keepsMixedLists the job restores the type of each value in a mixed column or list. Other jobs get text.
  * @throws PolarisError BLOB_MISSING, BLOB_TOO_LARGE, TOO_FEW_COPIES, QUOTA_EXCEEDED
  */
 export function copyResult(context: DataContext, result: ResultTableJson, keepsMixedLists: boolean): Promise<Handle> {
-  const name = nameOf('result', JSON.stringify([result.job, result.handles]) + (keepsMixedLists ? 'mixed lists' : ''));
-  const read = () => resultBatches(context.data.blobStore, result, keepsMixedLists ? withMixedLists : typedBatch);
+  const name = nameOf('result', JSON.stringify([result.job, result.handles]) + (keepsMixedLists ? 'mixed values' : ''));
+  const read = () => resultBatches(context.data.blobStore, result, keepsMixedLists ? withMixedValues : typedBatch);
   return copyOnce(context, name, result.handles, read);
 }
 

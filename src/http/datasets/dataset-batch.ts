@@ -5,8 +5,10 @@
  * Invariants: a dataset in the results is durable, even if the request fails later; the body is read no faster than it
  * is stored.
  */
+
 import type { FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
+import { SINCE } from '../../base/protocol.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import type { TableResult, TableResults } from '../../protocol/api/datasets.ts';
 import { TABLES_TYPE } from '../../protocol/api/media-types.ts';
@@ -68,6 +70,7 @@ async function takeTable(
     const { handle, stamp, warnings } = await takeIn(context.data, { 'content-type': contentType }, source, {
       ...reading,
       suggestsDetect: true,
+      marksValues: context.api.refusalBefore(SINCE.markedValues) === null,
       watch,
       limits: context.data.tableLimits,
     });

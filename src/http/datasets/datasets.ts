@@ -15,6 +15,7 @@ import { assert } from '../../base/assert.ts';
 import { readAll } from '../../base/async/read-all.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { BODY_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
+import { SINCE } from '../../base/protocol.ts';
 import { isoTime } from '../../base/text/iso-time.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { readLocalState } from '../../data/blobs/local-state.ts';
@@ -132,6 +133,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       const { handle, stamp, ...described } = await takeIn(context.data, request.headers, body, {
         ...reading,
         suggestsDetect: true,
+        marksValues: context.api.refusalBefore(SINCE.markedValues) === null,
         watch,
         limits: context.data.tableLimits,
       });

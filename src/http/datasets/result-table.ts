@@ -44,9 +44,9 @@ export function findResult(table: StateView, name: string): ResultTableJson | nu
   const handles = (spec.collects ? [job.result] : job.outputs.map(({ handle }) => handle)).filter(
     (one) => one !== null,
   );
-  if (handles.length === 0) {
+  if (spec.collects && handles.length === 0) {
     const advice = 'for an empty result, finish() returns [], in a job type without arrowValues';
-    throw new PolarisError('NO_RESULT', `job ${spec.id} has made no rows; ${advice}`);
+    throw new PolarisError('NO_RESULT', `the Master of job ${spec.id} has made no result; ${advice}`);
   }
   return { name, job: spec.id, handles, raw: isRaw(spec) };
 }

@@ -36,6 +36,7 @@ import { ANY_TABLE, type TableLimits, withinLimits } from '../../data/table-limi
 import { takingTurns } from '../../data/taking-turns.ts';
 import type { Reading } from '../../data/text/as-written.ts';
 import { shapesOfFields } from '../../data/text/json-shapes.ts';
+import { SHOWN_AS_VALUES } from '../../protocol/api/media-types.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/context.ts';
@@ -77,7 +78,7 @@ interface TableParts {
   readonly beats?: boolean;
 }
 
-interface TakeOptions extends TableReading, Pick<Reading, 'asWritten' | 'suggestsDetect'> {
+interface TakeOptions extends TableReading, Pick<Reading, 'asWritten' | 'suggestsDetect' | 'marksValues'> {
   readonly limits?: TableLimits | undefined;
   /** An earlier table. JSON lines are read with its columns if they fit. */
   readonly continues?: Part | undefined;
@@ -197,7 +198,8 @@ export function writerFor(accept: string | undefined, beats = false, parts?: Tab
     return { name, contentType, write: (batches) => writeTable(format, shownAs(format, batches), storedBytes) };
   }
   // A client that follows a result gets Arrow, and names the format that it writes.
-  const final = formatNamed(/;\s*shown-as=([\w-]+)/.exec(accept ?? '')?.[1] ?? name) ?? format;
+  const shown = /;\s*shown-as=([\w-]+)/.exec(accept ?? '')?.[1] ?? name;
+  const final = shown === SHOWN_AS_VALUES ? { name: shown } : (formatNamed(shown) ?? format);
   return {
     name,
     contentType,

@@ -16,7 +16,14 @@ import { planQuery } from '../../data/duckdb/query-plan.ts';
 import type { Statement } from '../../data/duckdb/syntax/statement.ts';
 import { nodesOf } from '../../data/duckdb/syntax/tree.ts';
 import type { EngineCalls, EngineSettings, EngineTable } from './engine-messages.ts';
-import { requireAllSpellings, unitedSchema } from './united-schema.ts';
+import {
+  type Described,
+  requireAllSpellings,
+  typedColumns,
+  unitedSchema,
+  withEmptyColumns,
+  withUnitedTypes,
+} from './united-schema.ts';
 
 /** Limits on the tables that an engine keeps loaded, since users often run several queries on the same data. */
 export const QUERY_TABLES_BYTES_MAX = GIB;
@@ -96,15 +103,19 @@ async function deliver(source: ByteSource, path: string): Promise<Uint8Array | u
 }
 
 async function rowsOf({ name: pattern, files = [] }: EngineTable): Promise<TableRows> {
-  const described: { name: string; schema: Schema }[] = [];
+  const stored: Schema[] = [];
+  for (const { path } of files) stored.push(await withFile(path, async (file) => file.schema));
+  const typed = typedColumns(stored);
+  const described: Described[] = [];
   for (const { dataset, path } of files)
-    described.push({ name: dataset, schema: await withFile(path, async (file) => file.schema) });
+    described.push({ name: dataset, schema: await withFile(path, (file) => withEmptyColumns(file, typed)) });
   return {
     schema: unitedSchema(pattern, described),
-    async *batches() {
-      for (const { path } of files) {
+    async *batches(wanted) {
+      for (const [at, { path }] of files.entries()) {
         await using handle = await open(path);
-        yield* (await readArrowHandle(handle)).batches();
+        for await (const batch of (await readArrowHandle(handle)).batches())
+          yield withUnitedTypes(batch, described[at]!, wanted);
       }
     },
   };

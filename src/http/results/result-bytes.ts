@@ -3,7 +3,7 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
-import type { RecordBatch } from 'apache-arrow';
+import { type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { preferredType } from '../../data/accept.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
@@ -56,6 +56,15 @@ export function giveResult(
     return write(pairedFor(name, shape.isRaw, rows));
   };
   return { contentType, open };
+}
+
+/** A complete result without outputs: a table without rows or columns. @throws PolarisError NOT_ACCEPTABLE */
+export function giveEmpty(accept: string | undefined): GivenOut {
+  const { contentType, write } = writerFor(accept);
+  async function* batches(): BatchSource {
+    yield emptyBatch(new Schema([]));
+  }
+  return { contentType, open: async () => write(batches()) };
 }
 
 /** @throws PolarisError as `giveResult` */

@@ -9,9 +9,9 @@
  * requested points.
  */
 import type { FastifyReply } from 'fastify';
-import { PolarisError } from '../../base/errors.ts';
 import { RESULT_WAIT_MS } from '../../base/limits.ts';
 import type { JobId, Range } from '../../base/types.ts';
+import { RAW_TYPE } from '../../protocol/api/program-result.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { readJob } from '../request/caught-up.ts';
 import type { RouteCall } from '../request/context.ts';
@@ -19,8 +19,8 @@ import { whileConnected } from '../request/long-poll-limiter.ts';
 import { RetainedBlobs } from '../request/retained-blobs.ts';
 import { sendFollowed } from '../request/send-bytes.ts';
 import type { ResultShape } from './result-shape.ts';
-import { sliceParts } from './result-slices.ts';
-import { type FollowPosition, followState, type OutputPart, partOf, resultState } from './result-state.ts';
+import { earlierOutput, sliceParts } from './result-slices.ts';
+import { type FollowPosition, followState, noResult, type OutputPart, partOf, resultState } from './result-state.ts';
 import { neverComplete, noRowsYet, ResultWatch } from './result-watch.ts';
 
 /** Followers are limited, because each reads the replica after every commit of its job. */
@@ -52,7 +52,17 @@ export async function followOutputs(
 ): Promise<FastifyReply> {
   const parts = partsOf(context, follow, enterFollower(context, reply));
   const first = await firstPart(follow, parts);
-  const { giveResult } = await import('./result-bytes.ts');
+  const { giveEmpty, giveResult, wantsRaw } = await import('./result-bytes.ts');
+  if (first === null) {
+    const { accept } = request.headers;
+    const result = await readJob(context, follow.id, (job) => resultState(job, follow.range));
+    const earlier = await earlierOutput(context.data.blobStore, result, follow.range);
+    if (result.isCollected || earlier !== undefined) throw noResult({ ...result, earlier });
+    reply.header('polaris-job', follow.id);
+    if (wantsRaw(follow.shape, accept)) return reply.type(RAW_TYPE).send(Buffer.alloc(0));
+    const empty = giveEmpty(accept);
+    return sendFollowed(reply.type(empty.contentType), empty.open);
+  }
   const known = await readJob(context, follow.id, (job) => resultState(job, follow.range).outputs.map(partOf));
   const { contentType, open } = giveResult(
     context,
@@ -93,8 +103,8 @@ async function* partsOf(
   }
 }
 
-/** Waits for the first blob: before it the columns are unknown, so no response can begin. */
-async function firstPart({ id }: FollowRequest, parts: AsyncGenerator<OutputPart | null>): Promise<OutputPart> {
+/** Waits for the first blob: before it the columns are unknown, so no response can begin. Null if there is none. */
+async function firstPart({ id }: FollowRequest, parts: AsyncGenerator<OutputPart | null>): Promise<OutputPart | null> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_resolve, reject) => {
     timer = setTimeout(() => reject(noRowsYet(id)), RESULT_WAIT_MS);
@@ -102,9 +112,7 @@ async function firstPart({ id }: FollowRequest, parts: AsyncGenerator<OutputPart
   try {
     for (;;) {
       const { done, value } = await Promise.race([parts.next(), late]);
-      if (done === true) {
-        throw new PolarisError('NO_RESULT', `the requested points of job ${id} have no output`);
-      }
+      if (done === true) return null;
       if (value !== null) return value;
     }
   } finally {

@@ -6,8 +6,7 @@
  * order as they are committed; if the result can no longer become complete, the connection is closed before the end of
  * the response.
  *
- * A result without rows is an error, because its columns are unknown, and an empty table would fail later in the
- * client.
+ * A complete result without rows is a table without columns. Until it is complete, a result without rows is an error.
  */
 import type { FastifyReply } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
@@ -96,6 +95,7 @@ async function read(call: QueryCall<DatasetContext, typeof resultSchema>): Promi
   const isRefused = !result.isComplete && !query.partial && range === null && !isOpenEnded;
   const follows = follow && request.method !== 'HEAD';
   if (result.log !== null) {
+    if (result.log.schema === null && result.isComplete) return sendEmpty(call, result);
     const { followKeyed, sendKeyed } = await import('./keyed-result.ts');
     const keyed = { ...call, id, numbered, from };
     if (follows) return followKeyed(keyed);
@@ -113,8 +113,11 @@ async function read(call: QueryCall<DatasetContext, typeof resultSchema>): Promi
   const [first, ...rest] = parts;
   reply.header('vary', 'accept');
   // Programs may print nothing.
-  if (first === undefined && !wantsRaw(shape, request.headers.accept))
-    throw noResult({ ...result, earlier: await earlierOutput(context.data.blobStore, result, range) });
+  if (first === undefined && !wantsRaw(shape, request.headers.accept)) {
+    const earlier = await earlierOutput(context.data.blobStore, result, range);
+    if (result.isComplete && !result.isCollected && earlier === undefined) return sendEmpty(call, result);
+    throw noResult({ ...result, earlier });
+  }
   if (isRefused) throw incompleteResult(result);
   if (first === undefined) return reply.type(RAW_TYPE).headers(headersOf(result, parts)).send(Buffer.alloc(0));
   const table = giveResult(context, shape, { first, rest }, request.headers.accept);
@@ -122,6 +125,15 @@ async function read(call: QueryCall<DatasetContext, typeof resultSchema>): Promi
   // Each answer is repeated for the rows of its chunk.
   if (shape.pairing?.isChunked === true) reply.removeHeader('polaris-rows');
   return sendTable(call, table, parts);
+}
+
+async function sendEmpty(
+  call: QueryCall<DatasetContext, typeof resultSchema>,
+  result: ResultState,
+): Promise<FastifyReply> {
+  const table = (await import('./result-bytes.ts')).giveEmpty(call.request.headers.accept);
+  call.reply.header('vary', 'accept').headers(headersOf(result, []));
+  return sendTable(call, table, []);
 }
 
 /** What a client that reads only the rows needs to know. */

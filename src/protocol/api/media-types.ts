@@ -32,3 +32,6 @@ export const SOURCE_FORMATS = Object.keys(SOURCE_TYPES) as readonly SourceFormat
 
 /** CSV with tabs. */
 export const TSV_TYPE = 'text/tab-separated-values';
+
+/** The value of the Arrow parameter `shown-as` with which a result becomes the input of code that gets plain values. */
+export const SHOWN_AS_VALUES = 'values';

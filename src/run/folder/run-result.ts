@@ -6,6 +6,7 @@ import { hash } from 'node:crypto';
 import { PolarisError } from '../../base/errors.ts';
 import { jobOfResultName } from '../../protocol/api/job-tables.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { MEDIA_TYPES, SHOWN_AS_VALUES } from '../../protocol/api/media-types.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import type { Input, InputReader } from '../model/input.ts';
 import type { RunFolder } from './run-folder.ts';
@@ -72,7 +73,7 @@ export async function readResult(
 ): Promise<AsyncIterable<Uint8Array>> {
   if (state !== 'done') throw new PolarisError('WRONG_STATE', `job ${id} is ${state}, so its result is not complete`);
   const { raw } = await results.info(id);
-  const { body } = await results.get(id);
+  const { body } = await results.get(id, { accept: `${MEDIA_TYPES.arrow}; shown-as=${SHOWN_AS_VALUES}` });
   return raw === true ? withStdoutAsText(body) : body;
 }
 

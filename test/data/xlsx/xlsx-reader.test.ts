@@ -354,12 +354,12 @@ describe('of several sheets', () => {
     expect(await read(file, { sheet: name })).toMatchObject({ rows: [{ n }], warnings: [] });
   });
 
-  test.each([
-    ['April', 'no sheet "April"; it has ".lists" (hidden), "Empty", "R&D", "March"'],
-    ['Empty', 'The sheet "Empty" has no values'],
-  ])('%s is refused', async (name, why) => {
-    await expect(read(file, { sheet: name })).rejects.toThrow(why);
-  });
+  test.each([['April', 'no sheet "April"; it has ".lists" (hidden), "Empty", "R&D", "March"']])(
+    '%s is refused',
+    async (name, why) => {
+      await expect(read(file, { sheet: name })).rejects.toThrow(why);
+    },
+  );
 });
 
 describe('a file is refused', () => {

@@ -10,6 +10,7 @@ import { bitsOf, elementOf, kindOf, typeText, type Unit, unitOf } from '../../..
 import { reader, type StructValue, type Value } from '../../../data/arrow/column-values.ts';
 import { plainReader, writtenKind } from '../../../data/rows/input-values.ts';
 import { type ItemType, vectorOf } from '../../../data/rows/typed-lists.ts';
+import { hasSheetValues, isOptional, isSheetMoment } from '../../../data/text/as-written.ts';
 import { decimalCell, floatCell, floatText, momentCell } from '../../../data/text/spelled-cell.ts';
 import { shortestOf, textOf } from '../../../data/text/value-text.ts';
 import { Packed, referenced } from '../../../jobtype/code/map-values.ts';
@@ -29,7 +30,7 @@ const TIMEDELTA_US = 999_999_999n * 86_400_000_000n;
 const PYTHON_TIME = /^(?!0000)((?:\d{4}-\d\d-\d\dT?)?(?:(?!24)\d\d:\d\d:\d\d(?:\.\d{3}|\.\d{6})?)?)(?:000)?(Z?)$/;
 
 /**
- * The fields `names` and `columns` of a message.
+ * The fields `names` and `columns` of a message, and `optional` for the columns whose nulls are missing keys.
  * @param isMap Python only decodes the bytes of a `map`, so it needs no copy of them
  */
 export function columnsJson(batches: readonly RecordBatch[] | null, buffers: Buffers, isMap: boolean): string {
@@ -40,7 +41,9 @@ export function columnsJson(batches: readonly RecordBatch[] | null, buffers: Buf
     const cells = filled.map((data) => cellsJson(cellWriter(field, data, buffers, isMap), data.length));
     return `[${cells.join(',')}]`;
   });
-  return `"names":${JSON.stringify(fields.map(({ name }) => name))},"columns":[${columns.join(',')}]`;
+  const optional = fields.filter(isOptional).map(({ name }) => name);
+  const lacking = optional.length === 0 ? '' : `,"optional":${JSON.stringify(optional)}`;
+  return `"names":${JSON.stringify(fields.map(({ name }) => name))},"columns":[${columns.join(',')}]${lacking}`;
 }
 
 /**
@@ -78,7 +81,9 @@ function cellWriter(field: Field, data: Data, buffers: Buffers, isMap: boolean):
     };
   }
   const read = reader(data);
-  const write = nullOr(written === 'json' ? taggedJson : writerOf(field.type, buffers));
+  const write = nullOr(
+    written === 'json' ? (hasSheetValues(field) ? sheetJson : taggedJson) : writerOf(field.type, buffers),
+  );
   const raw = written === null ? rawWriter(data, buffers, isMap) : null;
   if (raw === null) return (at) => write(read(at));
   return (at) => (data.getValid(at) ? (raw(at) ?? write(read(at))) : 'null');
@@ -120,6 +125,11 @@ function taggedJson(text: Value): string {
   return `{"$json":${JSON.stringify(text)}}`;
 }
 
+function sheetJson(value: Value): string {
+  const text = value as string;
+  return isSheetMoment(text) ? timeJson(text.includes('T') ? '$datetime' : '$date', text) : taggedJson(text);
+}
+
 function nullOr(write: Writer): Writer {
   return (value) => (value === null ? 'null' : write(value));
 }
@@ -148,8 +158,7 @@ function writerOf(type: DataType, buffers: Buffers): Writer {
       return nullOr((value) => durationJson(value as bigint, unitOf(type)));
     case 'list':
     case 'fixed-list': {
-      const element = elementOf(type);
-      const item = writtenKind(element) === 'json' ? nullOr(taggedJson) : writerOf(element.type, buffers);
+      const item = childWriter(elementOf(type), buffers);
       return nullOr((value) => `[${(value as readonly Value[]).map(item).join(',')}]`);
     }
     case 'map': {
@@ -165,8 +174,16 @@ function writerOf(type: DataType, buffers: Buffers): Writer {
   }
 }
 
+function childWriter(field: Field, buffers: Buffers): Writer {
+  return writtenKind(field) === 'json' ? nullOr(taggedJson) : writerOf(field.type, buffers);
+}
+
 function structWriter(fields: readonly Field[], buffers: Buffers): Writer {
-  const parts = fields.map(({ name, type }) => ({ name, key: JSON.stringify(name), write: writerOf(type, buffers) }));
+  const parts = fields.map((field) => ({
+    name: field.name,
+    key: JSON.stringify(field.name),
+    write: childWriter(field, buffers),
+  }));
   const [only] = parts;
   if (parts.length === 1 && only?.name.startsWith('$')) {
     return (value) => `{"$dict":[[${only.key},${only.write((value as StructValue)[only.name]!)}]]}`;

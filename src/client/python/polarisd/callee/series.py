@@ -104,6 +104,10 @@ class Series:
         if names is None:
             return iter(order.get("points") or range(order["start"], order["end"]))
         cells = zip(*columns) if columns else itertools.repeat((), order["end"] - order["start"])
+        # A DataFrame or an array has every column in each row.
+        optional = set(order.get("optional", ()))
+        if optional and not (self._setting.is_chunked and self._setting.chunk_as != "list"):
+            return ({name: cell for name, cell in zip(names, row) if cell is not None or name not in optional} for row in cells)
         return map(dict, map(zip, itertools.repeat(names), cells))
 
     def _call(self, argument: Any) -> Any:

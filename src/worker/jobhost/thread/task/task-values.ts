@@ -26,6 +26,7 @@ interface TaskValuesOptions {
 
 /** These modules need Arrow. They are kept, because even a repeated `import()` asks the loader's hooks. */
 let arrowViews: typeof import('../../../../jobtype/views/arrow-views.ts') | undefined;
+let shownColumns: typeof import('../../../../data/rows/shown-columns.ts') | undefined;
 let inputValues: typeof import('../../../../data/rows/input-values.ts') | undefined;
 let inputWarnings: typeof import('../../../../data/rows/input-warnings.ts') | undefined;
 
@@ -58,8 +59,10 @@ export class TaskValues {
   /** Returns the reader of the rows in a batch of the input. */
   async rowsIn(batch: RecordBatch): Promise<ReadRow> {
     if (!this.isPlain) {
-      await this.prepare(batch);
-      return (at) => must(batch.get(at), 'a batch has each of its rows');
+      shownColumns ??= await import('../../../../data/rows/shown-columns.ts');
+      const viewed = shownColumns.withUnquoted(batch);
+      await this.prepare(viewed);
+      return (at) => must(viewed.get(at), 'a batch has each of its rows');
     }
     inputValues ??= await import('../../../../data/rows/input-values.ts');
     const { rowReader } = inputValues;
