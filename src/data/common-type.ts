@@ -22,7 +22,7 @@ export function commonType(one: DataType, other: DataType): DataType | null {
   const both = [one, other];
   if (both.every((type) => kindOf(type) === 'utf8')) return new Utf8();
   if (both.every((type) => canWiden(type, 'int64'))) return new Int64();
-  if (both.every((type) => canWiden(type, 'float64'))) return new Float64();
+  if (both.some(DataType.isFloat) && both.every((type) => canWiden(type, 'float64'))) return new Float64();
   if (both.every((type) => DataType.isInt(type) || DataType.isDecimal(type)))
     return new Decimal(Math.max(...both.map(scaleOf)), DECIMAL_DIGITS, 128);
   if (both.some(DataType.isDecimal) && both.some(DataType.isFloat))

@@ -175,8 +175,27 @@ describe('many files are one table', () => {
   test('with all keys of JSON', async () => {
     await stored('@', { 'a.jsonl': '{"a":1,"o":{"x":1}}\n', 'b.jsonl': '{"b":2,"o":{"y":[1]}}\n' });
     expect((await polaris('dataset get t -o jsonl')).stdout).toBe(
-      '{"a":1,"o":{"x":1,"y":null},"b":null}\n{"a":null,"o":{"x":null,"y":[1]},"b":2}\n',
+      '{"a":1,"o":{"x":1,"y":null}}\n{"o":{"x":null,"y":[1]},"b":2}\n',
     );
+  });
+
+  test('with the types of the values in the names of their folders', async () => {
+    const files = { 'paid=False/rate=0.5/v=1.10/0.csv': 'n\n1\n', 'paid=true/rate=2/v=1.2/0.csv': 'n\n2\n' };
+    expect(await stored('@', files)).toMatchObject({
+      types: ['int64', 'bool', 'float64', 'utf8'],
+      csv: 'n,paid,rate,v\n1,false,0.5,1.10\n2,true,2.0,1.2\n',
+    });
+  });
+
+  test('with a decimal for the amounts that a float would round', async () => {
+    const files = { 'a.csv': 'n\n1.123456789012345678\n', 'b.csv': 'n\n0.1\n' };
+    expect((await stored('@', files)).csv).toBe('n\n1.123456789012345678\n0.100000000000000000\n');
+  });
+
+  test('with each cell of a column that is mixed in one workbook', async () => {
+    const [a, b] = [rowsOf(['v'], [1], ['5']), rowsOf(['v'], [2.5])].map((a) => workbookOf({ sheets: { a } }));
+    expect(await stored('@', { 'a.xlsx': a!, 'b.xlsx': b! })).toMatchObject({ csv: 'v\n1\n5\n2.5\n' });
+    expect((await polaris('dataset get t -o jsonl')).stdout).toBe('{"v":1}\n{"v":"5"}\n{"v":2.5}\n');
   });
 
   test('with the columns of their partitions', async () => {

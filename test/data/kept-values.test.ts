@@ -12,6 +12,8 @@ import { withMixedValues } from '../../src/data/rows/shown-columns.ts';
 import { ANY_TABLE } from '../../src/data/table-limits.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
 import { INFER_ROWS_MAX } from '../../src/data/text/row-chunks.ts';
+import { SOURCE_TYPES } from '../../src/protocol/api/media-types.ts';
+import { workbookOf } from './xlsx/workbooks.ts';
 
 const CSV = 'text/csv';
 const JSONL = 'application/x-ndjson';
@@ -98,6 +100,28 @@ test.each([
   await expect(put(type, Buffer.from(bytes).swap16())).rejects.toThrow('--charset');
   expect(rowsOf(await put(`${type}; charset=utf-16le`, bytes))).toEqual([{ a: 1 }]);
   expect(rowsOf(await put(`${type}; charset=latin1`, Buffer.from(`\ufeff${text}`, 'utf16le')))).toEqual([{ a: 1 }]);
+});
+
+test.each([true, false])(
+  'each cell of a mixed column of a sheet keeps its type, with asWritten %s',
+  async (asWritten) => {
+    const text = (value: string) => `<c t="inlineStr"><is><t>${value}</t></is></c>`;
+    const cells = [
+      text('v'),
+      '<c><v>5</v></c>',
+      text('5'),
+      text('n/a'),
+      '<c s="1"><v>46053</v></c>',
+      text('2026-01-31'),
+    ];
+    const sheet = cells.map((cell) => `<row>${text('7x')}${cell}</row>`).join('');
+    const batches = await put(SOURCE_TYPES.xlsx, workbookOf({ sheets: { a: sheet }, formats: [14] }), asWritten);
+    expect(rowsOf(batches)).toMatchObject([5, '5', 'n/a', new Date('2026-01-31'), '2026-01-31'].map((v) => ({ v })));
+  },
+);
+
+test('an empty sheet is a table without rows', async () => {
+  expect((await put(SOURCE_TYPES.xlsx, workbookOf({ sheets: { a: '' } }))).map(({ numRows }) => numRows)).toEqual([0]);
 });
 
 test('a NUL below the header is part of its cell', async () => {

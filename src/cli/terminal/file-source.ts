@@ -37,5 +37,7 @@ export async function* lentPieces(path: string): ByteSource {
 /** Names the file in an error of the system. A PolarisError is returned as it is. */
 export function unreadable(file: string, cause: unknown): PolarisError {
   if (cause instanceof PolarisError) return cause;
-  return new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(cause)}`, { cause });
+  const isAddress = /^[a-z][a-z\d+.-]+:\/\//i.test(file);
+  const why = isAddress ? 'it is a URL, and not a local file; download it, or pipe it to stdin' : errorText(cause);
+  return new PolarisError('FILE_FAILED', `${file} cannot be read: ${why}`, { cause });
 }

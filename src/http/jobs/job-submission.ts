@@ -44,6 +44,7 @@ import {
 } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { checkUnderstood, rulesOf, workerProtocolOf } from './bundled/bundled-rules.ts';
+import { workerProtocolOfInput } from './input-protocol.ts';
 import { hasDefaults, newEdition, workerProtocolOfEdition } from './job-edition.ts';
 import { resolvePoints, startsLater } from './job-plan.ts';
 import { loadFailures } from './job-reasons.ts';
@@ -218,7 +219,10 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     const needs = `the Master of "${spec.name}" needs state() and restore()`;
     throw new PolarisError('BAD_OPTION', `${needs}, because a job over a stream drops its outputs`);
   }
-  const workerProtocol = workerProtocolOf(type, metadata) ?? workerProtocolOfEdition({ ...spec, ...edition }, type);
+  const workerProtocol =
+    workerProtocolOf(type, metadata) ??
+    workerProtocolOfEdition({ ...spec, ...edition }, type) ??
+    (await workerProtocolOfInput(context, points.input));
   const storesFields = id !== null && context.api.refusalBefore(SINCE.preparedFields) === null;
   const { namespace } = context;
   return {

@@ -30,6 +30,11 @@ describe('datasets are one table', () => {
     ['a missing and an empty column', [null, new Null(), new Utf8(), new Null()]],
   ])('with %s', (_, types) => expect(() => unitedSchema('d*', datasetsOf(types))).not.toThrow());
 
+  test('with a decimal for int64 and uint64, since a float would round them', () => {
+    const { fields } = unitedSchema('d*', datasetsOf([new Uint64(), new Int64()]));
+    expect(fields[0]?.type).toMatchObject({ precision: 38, scale: 0 });
+  });
+
   test('with a float that holds the integers, in any order', () => {
     const united = (...types: DataType[]) => String(unitedSchema('d*', datasetsOf(types)).fields[0]?.type);
     expect([united(new Int32(), new Float32()), united(new Float32(), new Int32())]).toEqual(['Float64', 'Float64']);
@@ -38,8 +43,6 @@ describe('datasets are one table', () => {
   test.each([
     ['text and integers', [new Utf8(), new Int64()], /column x has type utf8 in "d0" and int64 in "d1"/],
     ['text and integers after an empty column', [new Null(), new Utf8(), new Int64()], /in "d1" and int64 in "d2"/],
-    ['such integers after a smaller one', [new Int32(), new Int64(), new Uint64()], /and uint64 in "d2"/],
-    ['integers that only floats could hold', [new Uint64(), new Int64()], /uint64 in "d0" and int64 in "d1"/],
   ])('but not with %s, which the engine would change', (_, types, message) => {
     expect(() => unitedSchema('d*', datasetsOf(types))).toThrow(message);
   });

@@ -9,6 +9,7 @@ import { pipeline } from 'node:stream/promises';
 import type { RecordBatch } from 'apache-arrow';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import type { Range } from '../../../base/types.ts';
+import type { BatchSource } from '../../../data/arrow/sources.ts';
 import { InputReader, type InputReaderOptions } from '../thread/data/input-reader.ts';
 
 export const INPUT_FORMATS = ['csv', 'jsonl', 'text'] as const;
@@ -58,6 +59,16 @@ export function writeInput(
 type Write = (batches: AsyncIterable<RecordBatch>) => AsyncIterable<Uint8Array>;
 
 export async function writerOf(format: InputFormat): Promise<Write> {
+  const write = await storedWriterOf(format);
+  if (format === 'jsonl') return write;
+  const { withUnquoted } = await import('../../../data/rows/shown-columns.ts');
+  async function* unquoted(batches: BatchSource): BatchSource {
+    for await (const batch of batches) yield withUnquoted(batch);
+  }
+  return (batches) => write(unquoted(batches));
+}
+
+async function storedWriterOf(format: InputFormat): Promise<Write> {
   switch (format) {
     case 'csv':
       return (await import('../../../data/text/csv-writer.ts')).writeCsv;
