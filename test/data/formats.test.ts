@@ -142,7 +142,7 @@ describe('text files', () => {
       text,
     );
     await expect(stored('csv', bytes)).rejects.toMatchObject({
-      detail: 'Line 2 is not valid UTF-8; save the file as UTF-8, or name its charset, such as windows-1252.',
+      detail: expect.stringMatching(/^Line 2 is not valid UTF-8; .* --charset, such as windows-1252/),
     });
   });
 

@@ -114,7 +114,7 @@ test.each([true, false])(
       '<c s="1"><v>46053</v></c>',
       text('2026-01-31'),
     ];
-    const sheet = cells.map((cell) => `<row>${text('7x')}${cell}</row>`).join('');
+    const sheet = cells.map((cell, at) => `<row>${text(at === 0 ? 'id' : '7')}${cell}</row>`).join('');
     const batches = await put(SOURCE_TYPES.xlsx, workbookOf({ sheets: { a: sheet }, formats: [14] }), asWritten);
     expect(rowsOf(batches)).toMatchObject([5, '5', 'n/a', new Date('2026-01-31'), '2026-01-31'].map((v) => ({ v })));
   },

@@ -261,8 +261,8 @@ describe('a workbook that is written', () => {
     const book = workbookOf({ sheets: { A: rowsOf(['amount', 'sku'], [1.5, 100], ['n/a', '200'], [2, 300]) } });
     const { batches, rows, warnings } = await read(book, { asWritten: true });
     expect([0, 1, 2].map(rowReader(batches[0]!))).toMatchObject([{ amount: 1.5 }, { amount: 'n/a' }, { amount: 2 }]);
-    expect(rows[0]).toEqual([1.5, '100']);
-    expect(warnings).toEqual([expect.stringMatching(/"sku" has the text "200" in row 3.*--types "sku:utf8"/)]);
+    expect(rows[0]).toEqual([1.5, 100]);
+    expect([rowReader(batches[0]!)(1)['sku'], warnings]).toEqual(['200', []]);
     expect(await read(await xlsxOf(...batches), { asWritten: true })).toMatchObject({ rows, warnings: [] });
   });
 

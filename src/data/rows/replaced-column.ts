@@ -16,9 +16,11 @@ import {
   computedField,
   fieldOf,
   hasPlainJson,
+  hasSheetValues,
   hasWrittenNumbers,
   meaningOf,
   returnedField,
+  sheetValuesField,
   typedValuesField,
 } from '../text/as-written.ts';
 import { cellWriter } from '../text/csv-writer.ts';
@@ -311,6 +313,7 @@ function spelledColumn(input: Column, result: Column, unnamed: ReadonlySet<numbe
 function spelledField(input: Field, result: Field): Field {
   const { name } = result;
   const written = spelledKind(input);
+  if (written === 'json' && hasSheetValues(input)) return sheetValuesField(leafField(name, 'mixed'));
   if (written === 'json') return leafField(name, 'mixed');
   if (meaningOf(input) === null) return fieldOf(name, new Utf8(), written === 'number');
   return kindOfField(result) === 'text' ? fieldOf(name, new Utf8(), false) : returnedField(input);

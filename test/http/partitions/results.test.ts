@@ -137,7 +137,7 @@ test('the follower of a cancelled job gets an error, not an end', async () => {
   await expect(following()).rejects.toMatchObject({ code: 'WRONG_STATE' });
 });
 
-test('a range, a wrong start and a result without rows are refused', async () => {
+test('a range and a wrong start are refused, and a result without rows is an empty table', async () => {
   const { id } = await twoSteps();
   for (const options of [{ range: [0, 5] }, { range: [0, 5], follow: true }, { from: [0] }, { from: [0, -1, 0] }]) {
     await expect(csv(id, options)).rejects.toMatchObject({ code: 'BAD_REQUEST' });
@@ -145,7 +145,8 @@ test('a range, a wrong start and a result without rows are refused', async () =>
   await expect(csv(id, { from: [0, 2, 0] })).rejects.toMatchObject({ code: 'ROWS_DROPPED' });
   const empty = new KeyedJob(cluster);
   await empty.finish();
-  for (const follow of [false, true]) expect(await csv(empty.id, { follow })).toBe('');
+  expect(await csv(empty.id, { follow: false })).toBe('');
+  await expect(csv(empty.id, { follow: true })).rejects.toMatchObject({ code: 'NO_RESULT' });
 });
 
 test('Python follows across a lost connection, and reads keys', needs('python3'), async () => {
