@@ -31,7 +31,12 @@ const SEED = fc.readConfigureGlobal().seed ?? 1;
 const ORDINARY = [1.5, 'n/a', '007', true, [3, 1], { z: 1, a: { y: 'b', b: 'y' } }];
 const EXACT = [new Date(5), 2n ** 60n, Buffer.of(0, 255), Float32Array.of(0.5), new Map([['b', 1]]), new Set([2, 1])];
 /** Job code gets these bytes in its source, so that it can send the same values. */
-const BYTES = serialize([...ORDINARY, ...EXACT, ...fc.sample(value, 60), ...fc.sample(fc.jsonValue({ maxDepth: 2 }), 20)]);
+const BYTES = serialize([
+  ...ORDINARY,
+  ...EXACT,
+  ...fc.sample(value, 60),
+  ...fc.sample(fc.jsonValue({ maxDepth: 2 }), 20),
+]);
 const VALUES: unknown[] = deserialize(BYTES);
 
 const SHOWN = { depth: null, maxArrayLength: null, maxStringLength: null, breakLength: Infinity, compact: true };
@@ -125,8 +130,9 @@ test('the fields of a submit, a change and a schedule', async () => {
       for await (const point of task.points()) await task.emit({ got: packed(task.metadata.values) });
     }
   }`);
-  const later = { code, start: 0, end: 1, options: { at: Date.UTC(2100, 0) } };
-  const waiting = await client.submit({ ...later, metadata: { values: {} } });
+  // The job pauses after its first point, so that the second one gets the change.
+  const waiting = await client.submit({ code, start: 0, end: 2, options: { pauseAfter: 1 } });
+  await expect.poll(async () => (await client.show(waiting.id)).state, { timeout: 60_000 }).toBe('paused');
   const values = await accepted((one) => client.set(waiting.id, {}, { values: one as never }));
   const metadata = { values: values as never };
 
@@ -134,8 +140,9 @@ test('the fields of a submit, a change and a schedule', async () => {
   expectSame('json', (await reported(await client.submit(job)))[0], values, 'submit');
   await expect(client.submit({ ...job, metadata: ALL as never })).rejects.toThrow(`metadata.v${ORDINARY.length} is`);
 
-  await client.set(waiting.id, { at: null }, metadata);
-  expectSame('json', (await reported(waiting))[0], values, 'set');
+  await client.set(waiting.id, {}, metadata);
+  await client.resume(waiting.id);
+  expectSame('json', (await reported(waiting))[1], values, 'set');
 
   await client.putSchedule('probe', { cron: '* * * * * *', job });
   await expect.poll(async () => (await client.schedule('probe')).lastJob, { timeout: 60_000 }).not.toBeNull();
@@ -164,13 +171,13 @@ test('the fields of polarisd/testing and of a plan', async () => {
   });
   const code = jobType(`export class Probe {
     async work(task) {
-      for await (const point of task.points()) await task.emit({ got: packed(task.metadata.values) });
+      for await (const point of task.points()) await task.emit({ got: packed(task.metadata) });
     }
   }
   export class Planner {
     plan() {
       const fields = ${JSON.stringify(Object.keys(planned))}.map((name) => [name, VALUES[name.slice(1)]]);
-      return { start: 0, end: 1, metadata: { values: Object.fromEntries(fields) } };
+      return { start: 0, end: 1, metadata: Object.fromEntries(fields) };
     }
   }`);
   expectSame('json', (await reported(await cluster().client.submit({ code })))[0], planned, 'plan');
@@ -248,6 +255,7 @@ test('a stored table and a stream', async () => {
   await client.store('values', [row]);
   await client.streams.append('appended', [row]);
   await client.streams.seal('appended');
+  expect(await client.store('none', [])).toMatchObject({ handle: { rows: 0 } });
   const code = reportsRow();
   for (const input of ['values', 'appended'])
     expectSame('table', (await reported(await client.submit({ code, input })))[0], row, input);
@@ -307,7 +315,9 @@ test('keyed state', async () => {
 test('the fields, params, items, tables and streams of Python', needs('python3'), async () => {
   const [python, ...flags] = barePython();
   const env = { ...cluster().env, PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
-  const cwd = project({ 'probe.py': 'def probe(item, **params):\n    return [item, repr(item), repr(params["all"])]\n' });
+  const cwd = project({
+    'probe.py': 'def probe(item, **params):\n    return [item, repr(item), repr(params["all"])]\n',
+  });
   const program = join(import.meta.dirname, 'value_paths.py');
   const run = promisify(execFile)(python, [...flags, program, String(SEED), python], { cwd, env });
   expect((await run).stdout).toBe('fields\nmap\ntables\n');

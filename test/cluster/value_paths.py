@@ -86,5 +86,5 @@ for at, column in enumerate([[3, None, 2**60], [0.25, 1.0], ["007", "", "null"],
     expect_same(polaris.load("columns", "rows"), [{"row": row} for row in rows])
     polaris.append(f"stream{at}", reusing(column))
     polaris.seal(f"stream{at}")
-    expect_same(list(polaris.rows(f"stream{at}")), rows)
+    expect_same([row for _, row in polaris.rows(f"stream{at}")], rows)
 print("tables")

@@ -88,7 +88,7 @@ test('a follower forwards a schedule completely', async () => {
   Object.assign(follower, { leading: false, leader: await listen(app) });
   const response = await edge.inject({ method: 'PUT', url: '/v1/schedules/nightly', payload: GOOD });
   expect(response.statusCode).toBe(201);
-  expect(node.pen.table.schedule('nightly')?.spec.metadata).toBe('{"a":2,"b":1}');
+  expect(node.pen.table.schedule('nightly')?.spec.metadata).toBe('{"b":1,"a":2}');
   expect((await edge.inject({ method: 'DELETE', url: '/v1/schedules/nightly' })).statusCode).toBe(200);
   await edge.close();
 });

@@ -9,7 +9,6 @@ import type { Units } from '../../base/services/spending.ts';
 import type { Json, Point } from '../../base/types.ts';
 import { describeExports, exportedType, exportsWarning, hasCollect } from '../../jobtype/exported-type.ts';
 import { refusalOfEnd } from '../../state/model/early-end.ts';
-import { mergeFields } from '../../state/model/spec-changes.ts';
 import { attempt } from './attempt.ts';
 import { checkedOptions, emittedRows, type Row, rangeOf, type TestedJob, tableOf } from './tested-job.ts';
 import { planOf, preflightOf, resultOf } from './tested-master.ts';
@@ -74,7 +73,7 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
   const warnings = [exportsWarning(module) ?? [], await preflightOf(preparer, starting)].flat();
   const table = await tableOf(job.input);
   const { input, fields = {}, ...range } = await planOf(exported, job, { id, log, secret, table, mask }, preparer);
-  const metadata = mergeFields(job.metadata ?? {}, fields);
+  const metadata = { ...job.metadata, ...fields };
   const tables = await tablesOf(exported, { id, metadata, log, secret }, job.datasets, preparer);
   const points: Point[] = [];
   // Without points, there is no task.

@@ -30,7 +30,7 @@ import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec, ScheduledSpec, StartStep } from '../../state/model/job-types.ts';
 import { offersPipeline } from '../../state/model/pipelines.ts';
 import { joinPrepared } from '../../state/model/prepared-fields.ts';
-import { UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
+import { UNPLANNED, withPlannedFields } from '../../state/model/spec-changes.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { proposeWithCode, typeOfJob } from '../code/sent-code.ts';
@@ -104,7 +104,7 @@ export async function submitOnLeader(
       ...(points && { points }),
     };
     const planned =
-      admitted.awaits === 'plan' ? admitted : withFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
+      admitted.awaits === 'plan' ? admitted : withPlannedFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
     const isNew = job.spec.options.pauseAfter !== null && (await lacksJob());
     const placed = isNew
       ? { ...planned, ...(await placedPauseOf(context, planned, planned.options.pauseAfter)) }

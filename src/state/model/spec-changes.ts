@@ -34,8 +34,16 @@ export function mergeFields(metadata: MetadataFields, fields: MetadataFields): M
 
 /** @param fields JSON text of an object. @throws PolarisError BAD_METADATA, METADATA_TOO_LARGE */
 export function withFields<S extends Described>(spec: S, fields: string): S & Described {
-  if (fields === '{}') return spec;
-  const merged = mergeFields(objectIn(spec.metadata), objectIn(fields));
+  return fields === '{}' ? spec : withMetadata(spec, mergeFields(objectIn(spec.metadata), objectIn(fields)));
+}
+
+/** Like `withFields`, for the fields of a plan. Null is a value, except in a job that formats up to 13 have stored. */
+export function withPlannedFields<S extends Described>(spec: S, fields: string): S & Described {
+  if (fields === '{}' || spec.keepsKeyOrder !== true) return withFields(spec, fields);
+  return withMetadata(spec, { ...objectIn(spec.metadata), ...objectIn(fields) });
+}
+
+function withMetadata<S extends Described>(spec: S, merged: MetadataFields): S & Described {
   const metadata = spec.keepsKeyOrder === true ? orderedJson(merged) : canonicalJson(merged);
   if (utf8Length(metadata) > METADATA_BYTES_MAX) {
     throw new PolarisError('METADATA_TOO_LARGE', `the metadata would have more than ${METADATA_BYTES_MAX} bytes`);
@@ -60,7 +68,7 @@ export function startedSpec(
   const spec = { ...submitted, ...(tables && { tables: tables.map(({ name, handle }) => ({ name, handle })) }) };
   if (plan === null) return spec;
   const { start, end, input, inputName, metadata } = plan;
-  return withFields({ ...spec, start, end, input, inputName }, metadata);
+  return withPlannedFields({ ...spec, start, end, input, inputName }, metadata);
 }
 
 export function withPlacedPause({ placedPause: _, ...spec }: JobSpec, placedPause: JobSpec['placedPause']): JobSpec {

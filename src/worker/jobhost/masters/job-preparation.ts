@@ -15,7 +15,7 @@ import { BROADCAST_BYTES_MAX, type StampedTable } from '../../../state/model/bro
 import type { PlacedPause, StartPlan } from '../../../state/model/job-types.ts';
 import { plannedRange } from '../../../state/model/planned-range.ts';
 import { joinPrepared, type Prepared } from '../../../state/model/prepared-fields.ts';
-import { withFields } from '../../../state/model/spec-changes.ts';
+import { withPlannedFields } from '../../../state/model/spec-changes.ts';
 import { DEFAULT_NAMESPACE } from '../../../state/namespaces/namespace.ts';
 import { passingCause } from './master-answers.ts';
 import type { MadeTable, Planner } from './master-planner.ts';
@@ -107,7 +107,7 @@ async function planOf(planner: Planner, { blobs, findRows }: JobData, order: Sta
 async function pauseOf(planner: Planner, order: StartOrder, plan: StartPlan | null): Promise<PlacedPause | null> {
   if (order.pause === undefined) return null;
   const { start, end } = plan ?? order.pause;
-  const { metadata } = withFields({ metadata: order.metadata, keepsKeyOrder: true }, plan?.metadata ?? '{}');
+  const { metadata } = withPlannedFields({ metadata: order.metadata, keepsKeyOrder: true }, plan?.metadata ?? '{}');
   return start < end ? planner.placePause({ ...order, ...order.pause, metadata, start, end }) : null;
 }
 
@@ -117,7 +117,7 @@ function tablesOf(
   order: StartOrder,
   plan: PendingPlan | null,
 ): Promise<Prepared & { readonly tables: StampedTable[] }> {
-  const { metadata } = withFields({ metadata: order.metadata, keepsKeyOrder: true }, plan?.metadata ?? '{}');
+  const { metadata } = withPlannedFields({ metadata: order.metadata, keepsKeyOrder: true }, plan?.metadata ?? '{}');
   return planner.withTables({ ...order, metadata }, async (made, prepared) => ({
     ...prepared,
     tables: await storeTables(data, order, made),
