@@ -55,7 +55,7 @@ async function submit(words: readonly string[], stdin: string | Uint8Array = '')
 
 test('the texts of a workbook stay as written beside its numbers', async () => {
   const book = file('skus.xlsx', workbookOf({ sheets: { Data: rowsOf(['sku'], [100], ['1E3'], ['2.50']) } }));
-  expect((await submit(['--input', book])).rows).toEqual([{ sku: '100' }, { sku: '1E3' }, { sku: '2.50' }]);
+  expect((await submit(['--input', book])).rows).toEqual([{ sku: 100 }, { sku: '1E3' }, { sku: '2.50' }]);
 });
 
 const NAMES = [' a, b ', '"c\' d', '-e\\n', '{"f":007}', 'é\t😀'];

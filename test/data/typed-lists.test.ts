@@ -12,7 +12,7 @@ import { cellOf, PlainRows } from '../../src/data/rows/plain-rows.ts';
 import { asOrdinary, batchesOfRows, fitted } from '../../src/data/rows/row-batches.ts';
 import { RowShape } from '../../src/data/rows/row-shape.ts';
 import { typedBatch } from '../../src/data/rows/shown-columns.ts';
-import { type ItemType, TYPED_ARRAYS, vectorOf } from '../../src/data/rows/typed-lists.ts';
+import { type ItemType, TYPED_ARRAYS, VIEW_TYPE, vectorOf } from '../../src/data/rows/typed-lists.ts';
 import type { SentRows } from '../../src/jobtype/calls/answer-matching.ts';
 import { answersOf, rowsOf } from '../../src/jobtype/calls/answers.ts';
 import { runsOfTier } from '../support/tiers.ts';
@@ -41,6 +41,11 @@ function resultOf(...outputs: RecordBatch[]) {
   return [describeSchema(batches[0]!.schema), batches.flatMap((batch) => batchValues(batch)[0]!)];
 }
 
+/** The type and the marks of a column, except the mark that only typed arrays get. */
+function marksOf({ name, type, metadata }: Field): unknown {
+  return [name, String(type), [...metadata].filter(([key]) => key !== VIEW_TYPE), type.children?.map(marksOf)];
+}
+
 test('a typed list is stored like a list of its items, whatever stands beside it', () => {
   const long = (item: fc.Arbitrary<number>) => fc.array(item, { minLength: 32, maxLength: 34 });
   const lists = fc.oneof(
@@ -60,7 +65,7 @@ test('a typed list is stored like a list of its items, whatever stands beside it
   );
   const property = fc.property(fc.array(value, { minLength: 1, maxLength: 3 }), nesting, (values, nested) => {
     const [typed, single] = [outputOf(values.map(nested)), outputOf(values.map(nested), false)];
-    expect(typed.schema.fields).toEqual(single.schema.fields);
+    expect(typed.schema.fields.map(marksOf)).toEqual(single.schema.fields.map(marksOf));
     expect(batchValues(typed)).toEqual(batchValues(single));
   });
   fc.assert(property, { seed: SEED, numRuns: runsOfTier(300) });

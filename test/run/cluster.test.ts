@@ -222,7 +222,7 @@ test(
   },
 );
 
-test('a done job without rows does not say that its result may still come', async () => {
+test('the result of a done job without rows is an empty table', async () => {
   const url = fixture().cluster.url('n1');
   const answer = await fetch(`${url}/v1/jobs?waitMs=60000`, {
     method: 'POST',
@@ -230,8 +230,8 @@ test('a done job without rows does not say that its result may still come', asyn
     body: JSON.stringify({ name: 'exec', start: 0, end: 1, metadata: { command: ['true'] } }),
   });
   expect([answer.status, await answer.json()]).toMatchObject([201, { state: 'done' }]);
-  const problem = await (await fetch(`${url}${answer.headers.get('location')}/result`)).text();
-  expect([problem.includes('NO_RESULT'), problem.includes('yet')]).toEqual([true, false]);
+  const result = await fetch(`${url}${answer.headers.get('location')}/result`, { headers: { accept: 'text/csv' } });
+  expect([result.status, await result.text()]).toEqual([200, '']);
 });
 
 test('a command whose job was deleted says so, and does not run again', async () => {
