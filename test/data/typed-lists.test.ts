@@ -1,7 +1,7 @@
 /** Lists of numbers that stay buffers give the same outputs and results as lists of single cells. */
 
 import { deserialize, serialize } from 'node:v8';
-import { Float32, Float64, Int8, Int32, Int64, type RecordBatch } from 'apache-arrow';
+import { type Field, Float32, Float64, Int8, Int32, Int64, type RecordBatch } from 'apache-arrow';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { dataOf } from '../../src/data/arrow/column-builder.ts';
