@@ -50,7 +50,6 @@ type Kind = keyof typeof LEAVES | 'list' | 'object';
 export function tableOf(given: Table | Columns): Table {
   if (isTable(given)) return given;
   const columns = Object.entries(given);
-  if (columns.length === 0) throw new PolarisError('BAD_DATA', 'a table needs at least one column');
   const [single] = columns.find(([, column]) => !isList(column)) ?? [];
   if (single !== undefined) {
     throw new PolarisError(

@@ -33,7 +33,9 @@ export function copyOfColumns(given: TableLike): Table | Columns {
   if (Symbol.asyncIterator in given)
     throw new PolarisError('BAD_DATA', 'the rows are an async iterable: collect them in an array first');
   if (Symbol.iterator in given) return columnsOf(given as Iterable<unknown>);
-  return Object.fromEntries(Object.entries(given).map(([name, column]) => [name, deepCopy(column)]));
+  const columns = Object.entries(given);
+  if (columns.length === 0) throw noColumns();
+  return Object.fromEntries(columns.map(([name, column]) => [name, deepCopy(column)]));
 }
 
 /** Copies each row before it takes the next one, since a generator may reuse its row. */
@@ -48,8 +50,13 @@ function columnsOf(rows: Iterable<unknown>): Columns {
     }
     count += 1;
   }
+  if (count > 0 && columns.size === 0) throw noColumns();
   for (const column of columns.values()) column.length = count;
   return Object.fromEntries(columns);
+}
+
+function noColumns(): PolarisError {
+  return new PolarisError('BAD_DATA', 'a table needs at least one column');
 }
 
 function checkedRow(row: unknown, index: number): object {

@@ -58,6 +58,19 @@ test('params keep the order of their keys, and a call with another order does no
   expect(await firstOf({ a: 2, b: 1 })).toEqual({ answers: ['a'] });
 });
 
+test('with amend, the items that are left get the new order of params', async () => {
+  const source = `export default (item, { params, nonRetryable }) => {
+    const [first] = Object.keys(params.rules);
+    if (item === 2 && first === 'b') throw nonRetryable('no rule');
+    return first;
+  };`;
+  const code = join(project({ 'first.js': source }), 'first.js');
+  const firstOf = (rules: Record<string, number>) =>
+    collect(connect().map(code, [1, 2], { params: { rules }, amend: true }));
+  expect((await firstOf({ b: 1, a: 2 })).thrown).toBeInstanceOf(RowFailedError);
+  expect(await firstOf({ a: 2, b: 1 })).toEqual({ answers: ['b', 'a'] });
+});
+
 test('a failed item throws with its input after the answers before it, and the same call runs only that item again', async () => {
   const folder = project({
     broken: '',

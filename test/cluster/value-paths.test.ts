@@ -253,7 +253,7 @@ test('a stored table and a stream', async () => {
   const { client } = cluster();
   const row = await accepted((one) => client.store('one', [one]));
   await client.store('values', [row]);
-  await client.streams.append('appended', [row]);
+  for (const rows of [[], [row], []]) await client.streams.append('appended', rows);
   await client.streams.seal('appended');
   expect(await client.store('none', [])).toMatchObject({ handle: { rows: 0 } });
   const code = reportsRow();

@@ -9,5 +9,5 @@ export function orderChanges(job: JobJson, metadata: Fields): Change[] {
   const names = fieldDifferences(job.name, job.metadata, metadata, job.keepsKeyOrder)
     .filter(isReordering)
     .map(({ path }) => path.join('.'));
-  return names.length > 0 ? [{ kind: 'fixed-fields', names }] : [];
+  return names.length > 0 ? [{ kind: 'fields', names }] : [];
 }

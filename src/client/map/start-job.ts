@@ -15,6 +15,7 @@ import { derivedId } from '../../base/ids/derived-id.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
+import { isContinuable } from '../../protocol/api/reuse.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { CONTROLS } from '../../state/model/job-types.ts';
 import { hasCause } from '../../state/model/reasons.ts';
@@ -48,6 +49,7 @@ import {
   PREVIOUS_LABEL,
   workLabel,
 } from './map-call.ts';
+import { orderChanges } from './order-changes.ts';
 import { factsUnderName, type MapFacts, unnamedFacts } from './previous-jobs.ts';
 
 /** The job keeps its rows, so the dataset only has to outlast the submit. */
@@ -181,6 +183,8 @@ async function continueJob(client: MapClient, call: MapCall, found: JobJson): Pr
   refuseRestored(found);
   const options = jobOptions(call);
   const kept = [...Object.keys(await applySettings(client, found, options)), ...ignoredOptions(found, options)];
+  const isReordered = isContinuable(found) && orderChanges(found, call.metadata).length > 0;
+  if (isReordered) await client.set(id, {}, { params: call.metadata['params'] ?? null });
   if (!(await applyChunk(client, call, found))) kept.push('chunk');
   if (kept.length > 0) call.notify({ kind: 'options-kept', job: id, text: `job ${id} keeps its ${kept.join(', ')}` });
 

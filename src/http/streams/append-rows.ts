@@ -73,6 +73,9 @@ export class StreamAppends {
   ): Promise<AppendJson> {
     const iterator = fittedTo(batches, columns)[Symbol.asyncIterator]();
     const head = await headOf(iterator);
+    // An empty list of rows must not create a stream, which would have no columns for the later ones.
+    if (columns === null && head.rows === 0 && head.batches[0]?.schema.fields.length === 0)
+      return { stream, start: 0, end: 0, repeated: false };
     const outcome =
       head.bytes > GROUP.bytes
         ? await this.#appendLarge(stream, producer, joined(head.batches, iterator))
