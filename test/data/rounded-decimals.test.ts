@@ -1,4 +1,4 @@
-/** A decimal that loses digits as a float is refused where the table would store the float. */
+/** A decimal that loses digits as a float is refused where no decimal column can keep it. */
 
 import { expect, test } from 'vitest';
 import { arrayOf, sourceOf } from '../../src/data/arrow/sources.ts';
@@ -22,12 +22,11 @@ const tablesOf = (text: string): [string, string][] => [
 ];
 
 test.each(['1.000000000000000001', '0.123456789012345678', '-99999999999999.99'])(
-  '%s is refused, unless it is kept as written or rounded on request',
+  '%s is refused only within a list or an object, unless it is kept as written',
   async (text) => {
-    for (const [format, table] of tablesOf(text)) {
-      await expect(warningOf(format, table, false)).rejects.toThrow(`"${text}" as ${Number(text)} (line`);
-      expect(await warningOf(format, table, true)).toBe('');
-    }
+    await expect(warningOf(...tablesOf(text)[2]!, false)).rejects.toThrow(`"${text}" as ${Number(text)} (line`);
+    for (const [format, table] of tablesOf(text)) expect(await warningOf(format, table, true)).toBe('');
+    for (const [format, table] of tablesOf(text).slice(0, 2)) expect(await warningOf(format, table, false)).toBe('');
     for (const [format, table] of tablesOf(text).slice(0, 2))
       for (const d of ['float64', 'decimal(38,18)'] as const)
         expect(await warningOf(format, table, false, { d })).toBe('');
