@@ -173,7 +173,8 @@ export async function inferJson(
     if (digits !== null) for (const { row, text } of rows) addNumbers(digits, row, text);
   }
   const { shapes } = inference;
-  const decimals = digits?.types((name) => shapes.get(name)?.kind === 'float') ?? {};
+  // A fraction whose nearest float is whole has the shape of an integer.
+  const decimals = digits?.types((name) => ['float', 'int'].includes(shapes.get(name)?.kind ?? '')) ?? {};
   return Object.assign(shapes, { optional: keys?.optional(), decimals });
 }
 
