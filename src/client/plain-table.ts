@@ -28,6 +28,7 @@ import { PolarisError } from '../base/errors.ts';
 import { SCHEMA_DEPTH_MAX } from '../base/limits.ts';
 import { dataOf } from '../data/arrow/column-builder.ts';
 import { structOf, type Value } from '../data/arrow/column-values.ts';
+import { isWellFormed } from '../state/model/text.ts';
 import { type Columns, isTable } from './table-like.ts';
 
 const LEAVES = {
@@ -108,6 +109,9 @@ class Shape {
       case 'bigint':
         if (BigInt.asIntN(64, value as bigint) === value) return value;
         throw this.#refusal('an integer that does not fit into int64; give it as text');
+      case 'string':
+        if (isWellFormed(value as string)) return value as string;
+        throw this.#refusal('a string with a lone surrogate, which UTF-8 does not have');
       case 'Date':
         if (Number.isNaN(Number(value))) throw this.#refusal('an invalid Date');
         return BigInt(Number(value));

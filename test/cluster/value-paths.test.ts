@@ -34,6 +34,7 @@ const EXACT = [new Date(5), 2n ** 60n, Buffer.of(0, 255), Float32Array.of(0.5), 
 const BYTES = serialize([
   ...ORDINARY,
   ...EXACT,
+  ...['\ud83d', 2n ** 70n, JSON.parse('{"__proto__":1}')],
   ...fc.sample(value, 60),
   ...fc.sample(fc.jsonValue({ maxDepth: 2 }), 20),
 ]);
@@ -271,19 +272,46 @@ test('a result as the next input', async () => {
     }
     return runJobType(Client, { end: 1 });
   });
-  const names = Object.keys(row);
-  const nextOf = async (source: string): Promise<Named[]> => {
-    const code = jobFunction(`function* () { const names = ${JSON.stringify(names)}; ${source} }`);
+  const nextOf = async (values: Named, source: string): Promise<Named[]> => {
+    const code = jobFunction(`function* () { const names = ${JSON.stringify(Object.keys(values))}; ${source} }`);
     const { id } = await client.wait((await client.submit({ code, start: 0, end: 1 })).id);
     return reported(await client.submit({ code: reportsRow(), input: `${id}.result` }));
   };
-  const [wide] = await nextOf('yield Object.fromEntries(names.map((name) => [name, VALUES[name.slice(1)]]));');
-  expectSame('table', wide, row, 'a column for each value');
+  const where = (fits: (one: unknown) => boolean) =>
+    Object.fromEntries(Object.entries(row).filter(([, one]) => fits(one)));
+
+  const columns = where((one) => mayBeMixed(one) || hasOwnColumnType(one));
+  const [wide] = await nextOf(columns, 'yield Object.fromEntries(names.map((name) => [name, VALUES[name.slice(1)]]));');
+  expectSame('table', wide, columns, 'a column for each value');
+  expect(wide?.['v9']).toStrictEqual(Float32Array.of(0.5));
+
+  const cells = where(mayBeMixed);
   const long = await nextOf(
+    { ...cells, v6: null, v7: null, v8: null },
     'const row = {}; for (const name of names) yield Object.assign(row, { name, value: VALUES[name.slice(1)] });',
   );
-  expectSame('table', Object.fromEntries(long.map((one) => [one['name'], one['value']])), row, 'one column');
+  const texts = { v6: '1970-01-01T00:00:00.005Z', v7: String(2n ** 60n), v8: 'AP8=' };
+  const got = Object.fromEntries(long.map((one) => [one['name'], one['value']]));
+  expectSame('table', got, { ...cells, ...texts }, 'one column');
 });
+
+function hasOwnColumnType(one: unknown): boolean {
+  if (typeof one === 'bigint') return BigInt.asIntN(64, one) === one;
+  return typeof one === 'number' || one instanceof Date || ArrayBuffer.isView(one);
+}
+
+/** A column or list of mixed types is stored as JSON, so it keeps only the values that JSON has. */
+function mayBeMixed(one: unknown): boolean {
+  let isKept = true;
+  converted(one, (part) => {
+    const isNumber = Number.isFinite(part) && (Number.isSafeInteger(part) || !Number.isInteger(part));
+    const isOther = part == null || [Object, Array, Boolean].includes(part.constructor as never);
+    isKept &&=
+      (isNumber && !Object.is(part, -0)) || (typeof part === 'string' && !/\p{Surrogate}/u.test(part)) || isOther;
+    return part;
+  });
+  return isKept;
+}
 
 test('keyed state', async () => {
   const { client } = cluster();

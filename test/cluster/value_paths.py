@@ -5,6 +5,7 @@ import decimal
 import random
 import sys
 import threading
+from typing import Any, Iterator
 
 from polarisd import PolarisClient, PolarisError, Worker
 
@@ -16,7 +17,7 @@ PLAIN = [None, False, 0, -7, 0.25, "", "5", "null", "é"]
 EXACT = [2**70, 2.0, float("inf"), b"\0\xff", datetime.date(2026, 1, 8), datetime.datetime(2026, 1, 8, 3), decimal.Decimal("1.50"), {1: "a"}, {2}, (1, "a")]
 
 
-def generated(leaves, depth=2):
+def generated(leaves: list[Any], depth: int = 2) -> Any:
     kind = chance.randrange(3) if depth else 0
     if kind == 0:
         return chance.choice(leaves)
@@ -25,7 +26,7 @@ def generated(leaves, depth=2):
     return {key: generated(leaves, depth - 1) for key in chance.sample(["z", "a", "$int", "m"], chance.randrange(4))}
 
 
-def as_json(value):
+def as_json(value: Any) -> Any:
     """Applies the conversions of JSON, in which a tuple is a list and 2.0 is 2."""
     if isinstance(value, dict):
         return {key: as_json(item) for key, item in value.items()}
@@ -34,7 +35,7 @@ def as_json(value):
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
-def expect_same(got, given):
+def expect_same(got: Any, given: Any) -> None:
     assert repr(got) == repr(given), f"\n{got!r} is not\n{given!r}"
 
 
@@ -66,7 +67,7 @@ running.join()
 print("fields")
 
 
-def reusing(values):
+def reusing(values: list[Any]) -> Iterator[dict[str, Any]]:
     row = {}
     for value in values:
         row["value"] = value

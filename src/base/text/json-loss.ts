@@ -11,6 +11,8 @@ import { JSON_DEPTH_MAX } from '../limits.ts';
 export interface JsonRules {
   /** Whether the object at this place may be replaced by what its `toJSON` returns. By default, none may. */
   readonly converts?: (value: object, path: readonly string[]) => boolean;
+  /** True if the text is stored as it is. Fields pass through UTF-8, which has no half of a surrogate pair. */
+  readonly keepsSurrogates?: boolean;
   /** A further reason to refuse a finite number, or null. */
   readonly refusalOf?: (number: number) => string | null;
 }
@@ -53,8 +55,10 @@ export function jsonLossIn(whole: unknown, root: string, rules: JsonRules = {}):
   return loss === null ? null : `${path.join('.')} is ${loss}`;
 }
 
-function lossOfScalar(value: unknown, { refusalOf }: JsonRules): string | null {
+function lossOfScalar(value: unknown, { refusalOf, keepsSurrogates }: JsonRules): string | null {
   switch (typeof value) {
+    case 'string':
+      return keepsSurrogates !== true && /\p{Surrogate}/u.test(value) ? 'a string with a lone surrogate' : null;
     case 'bigint':
       return `${value}, which is a bigint; pass it as a string`;
     case 'function':

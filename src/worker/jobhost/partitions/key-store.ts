@@ -226,7 +226,7 @@ function parsed(value: Stored | undefined): Json | undefined {
 function stored(value: unknown): Stored {
   // -0 becomes 0, as in JSON.
   if (typeof value === 'number' && Number.isFinite(value)) return value + 0;
-  const loss = isFlatJson(value) ? null : jsonLossIn(value, 'value', { converts: isConverted });
+  const loss = isFlatJson(value) ? null : jsonLossIn(value, 'value', { converts: isConverted, keepsSurrogates: true });
   if (loss !== null) throw new Error(`a value of the state must be JSON: ${loss}`);
   const text: string | undefined = JSON.stringify(value);
   if (text === undefined) throw new Error('a value of the state must be JSON; delete() removes a key');
