@@ -285,7 +285,7 @@ def from_json(text: str, buffers: Bytes | None = None) -> Any:
 
 
 def pack_params(params: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Encodes params so that they survive in metadata, whose JSON turns 2.0 into 2. Their names are sorted, since they are keyword arguments. @raises Unstorable"""
+    """Encodes params so that they survive in metadata, whose JSON turns 2.0 into 2. As keyword arguments, they are sorted. @raises Unstorable"""
     if list(params) == [_PARAMS]:
         return params
     if not all(type(name) is str for name in params):
