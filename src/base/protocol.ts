@@ -17,6 +17,8 @@ export const FORMAT_MIN = 1;
 export const SINCE = {
   /** Plans of the job type `query` in DuckDB's own dialect. Workers and Masters of 0.7.0 refuse them. */
   queryDialect: 14,
+  /** Datasets mark the keys that some JSON objects lack, and mixed columns of sheets. 0.7.0 reads nulls and text. */
+  markedValues: 14,
   /** A sample of waits has the time of set-ups. A leader of 0.7.0 gets the sample without it. */
   setUpTimes: 14,
   /** Jobs have an edition (state/model/edition.ts). Workers and Masters of 0.7.0 would ignore it. */
@@ -25,6 +27,8 @@ export const SINCE = {
   preparedFields: 14,
   /** Tasks count their first answers for the leader. Nodes of 0.7.0 neither get nor send the counts. */
   answerCounts: 14,
+  /** The keys of a job's metadata keep their order. A leader of 0.7.0 would take a repeated submit for another job. */
+  keyOrder: 14,
 } as const;
 
 /**

@@ -23,12 +23,13 @@ import {
   Utf8,
   Vector,
 } from 'apache-arrow';
-import { classOf } from '../base/collections/object-kinds.ts';
+import { classOf, isRecord } from '../base/collections/object-kinds.ts';
 import { PolarisError } from '../base/errors.ts';
 import { SCHEMA_DEPTH_MAX } from '../base/limits.ts';
 import { dataOf } from '../data/arrow/column-builder.ts';
 import { structOf, type Value } from '../data/arrow/column-values.ts';
-import { isRecord, isTable, type TableLike } from './table-like.ts';
+import { isWellFormed } from '../state/model/text.ts';
+import { type Columns, isTable } from './table-like.ts';
 
 const LEAVES = {
   number: Float64,
@@ -47,10 +48,9 @@ type Kind = keyof typeof LEAVES | 'list' | 'object';
  *
  * @throws PolarisError BAD_DATA
  */
-export function tableOf(given: TableLike): Table {
+export function tableOf(given: Table | Columns): Table {
   if (isTable(given)) return given;
   const columns = Object.entries(given);
-  if (columns.length === 0) throw new PolarisError('BAD_DATA', 'a table needs at least one column');
   const [single] = columns.find(([, column]) => !isList(column)) ?? [];
   if (single !== undefined) {
     throw new PolarisError(
@@ -109,6 +109,9 @@ class Shape {
       case 'bigint':
         if (BigInt.asIntN(64, value as bigint) === value) return value;
         throw this.#refusal('an integer that does not fit into int64; give it as text');
+      case 'string':
+        if (isWellFormed(value as string)) return value as string;
+        throw this.#refusal('a string with a lone surrogate, which UTF-8 does not have');
       case 'Date':
         if (Number.isNaN(Number(value))) throw this.#refusal('an invalid Date');
         return BigInt(Number(value));

@@ -103,7 +103,6 @@ describe('text files', () => {
     ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${text}`)],
     ['UTF-16 with a byte order mark', utf16],
     ['big-endian UTF-16', Buffer.from(utf16).swap16()],
-    ['UTF-16 without a byte order mark', utf16.subarray(2)],
     ['gzip', gzipSync(text)],
     ['UTF-16 and gzip', gzipSync(utf16)],
     ['zstd', zstdFrame(Buffer.from(text))],
@@ -143,7 +142,7 @@ describe('text files', () => {
       text,
     );
     await expect(stored('csv', bytes)).rejects.toMatchObject({
-      detail: 'Line 2 is not valid UTF-8; save the file as UTF-8, or name its charset, such as windows-1252.',
+      detail: expect.stringMatching(/^Line 2 is not valid UTF-8; .* --charset, such as windows-1252/),
     });
   });
 

@@ -11,6 +11,7 @@ import { hasCode, unless } from '../../base/failures/expected-errors.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isContinuable } from '../../protocol/api/reuse.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { CONTROLS } from '../../state/model/job-types.ts';
 import { hasCause } from '../../state/model/reasons.ts';
@@ -36,6 +37,7 @@ import {
   workLabel,
 } from './map-call.ts';
 import { ADOPTER_LABEL, type MapComparer, type MapHistory, PREVIOUS_LABEL } from './map-history.ts';
+import { orderChanges } from './order-changes.ts';
 import { planMap } from './plan-map.ts';
 
 /** The job keeps its rows, so the dataset only has to outlast the submit. */
@@ -119,7 +121,10 @@ async function act(client: MapClient, call: MapCall, history: MapHistory, submit
   let stored: Promise<unknown> | undefined;
   const storeItems = () => (stored ??= client.store(input, { item: items }, { ttlMs: ITEMS_TTL_MS }));
   const comparer: MapComparer = {
-    changesOf: async (job) => (job.hasCode ? [] : [{ kind: 'code' }]),
+    changesOf: async ({ hasCode, json }) => [
+      ...(hasCode ? [] : [{ kind: 'code' } as const]),
+      ...orderChanges(json, call.metadata),
+    ],
     async compare(id) {
       await storeItems();
       return client.compare(id, { input }, { ...(signal && { signal }) });
@@ -164,6 +169,8 @@ async function continueJob(client: MapClient, call: MapCall, found: JobJson): Pr
   const { id } = found;
   const options = jobOptions(call);
   const kept = [...Object.keys(await applySettings(client, found, options)), ...ignoredOptions(found, options)];
+  const isReordered = isContinuable(found) && orderChanges(found, call.metadata).length > 0;
+  if (isReordered) await client.set(id, {}, { params: call.metadata['params'] ?? null });
   if (!(await applyChunk(client, call, found))) kept.push('chunk');
   if (kept.length > 0) call.notify({ kind: 'options-kept', job: id, text: `job ${id} keeps its ${kept.join(', ')}` });
 

@@ -27,11 +27,12 @@ import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { Role } from '../../state/access/token.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
 import { editionOf } from '../../state/model/edition.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec, ScheduledSpec, StartStep } from '../../state/model/job-types.ts';
 import { offersPipeline } from '../../state/model/pipelines.ts';
 import { joinPrepared } from '../../state/model/prepared-fields.ts';
-import { UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
+import { UNPLANNED, withPlannedFields } from '../../state/model/spec-changes.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { mayUse } from '../access/access-guard.ts';
@@ -48,6 +49,7 @@ import {
 } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { checkUnderstood, rulesOf, workerProtocolOf } from './bundled/bundled-rules.ts';
+import { workerProtocolOfInput } from './input-protocol.ts';
 import { hasDefaults, newEdition, workerProtocolOfEdition } from './job-edition.ts';
 import { resolvePoints, startsLater } from './job-plan.ts';
 import { loadFailures } from './job-reasons.ts';
@@ -118,7 +120,7 @@ export async function submitOnLeader(
       ...(points && { points }),
     };
     const planned =
-      admitted.awaits === 'plan' ? admitted : withFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
+      admitted.awaits === 'plan' ? admitted : withPlannedFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
     const isNew = job.spec.options.pauseAfter !== null && (await lacksJob());
     const placed = isNew
       ? { ...planned, ...(await placedPauseOf(context, planned, planned.options.pauseAfter)) }
@@ -234,11 +236,16 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     const needs = `the Master of "${spec.name}" needs state() and restore()`;
     throw new PolarisError('BAD_OPTION', `${needs}, because a job over a stream drops its outputs`);
   }
-  const workerProtocol = workerProtocolOf(type, metadata) ?? workerProtocolOfEdition({ ...spec, ...edition }, type);
+  const workerProtocol =
+    workerProtocolOf(type, metadata) ??
+    workerProtocolOfEdition({ ...spec, ...edition }, type) ??
+    (await workerProtocolOfInput(context, points.input));
   const storesFields = id !== null && context.api.refusalBefore(SINCE.preparedFields) === null;
+  const keepsKeyOrder = context.api.refusalBefore(SINCE.keyOrder) === null;
   const { namespace } = context;
   return {
     ...typed,
+    ...(keepsKeyOrder ? { keepsKeyOrder } : { metadata: canonicalJson(metadata) }),
     ...(storesFields && joinPrepared(job.preparedFields)),
     ...points,
     ...edition,
