@@ -108,7 +108,7 @@ test('the manual and Python list the same assigned variables', () => {
       .match(/(?<=["`])[A-Z_]+/g)
       ?.sort();
   const assigned = [...JOB_IDS, ...SCRATCH_FOLDERS].sort();
-  expect(namesIn('docs/reference/changes.md', /^\| (?:ids|scratch folders) \|.*/gm)).toEqual(assigned);
+  expect(namesIn('docs/reference/reruns.md', /^\| (?:ids|scratch folders) \|.*/gm)).toEqual(assigned);
   expect(namesIn('src/client/python/polarisd/code/_masker.py', /^(?:JOB_IDS|SCRATCH_FOLDERS).*/gm)).toEqual(assigned);
 });
 
