@@ -25,8 +25,8 @@ async function ended(bad: number, delivery: 'at-least-once' | 'at-most-once') {
 
 async function statusOf(id: string, query = ''): Promise<readonly [number, string | null]> {
   const { url, namespace } = current();
-  const headers = { accept: 'text/csv', 'polaris-namespace': namespace };
-  const response = await fetch(`${url}/v1/jobs/${id}/result${query}`, { headers });
+  const headers = { accept: 'text/csv' };
+  const response = await fetch(`${url}/v1/jobs/${id}/result?namespace=${namespace}${query}`, { headers });
   await response.arrayBuffer();
   return [response.status, response.headers.get('polaris-complete')];
 }
@@ -56,8 +56,8 @@ test.each([
     expect(job).toMatchObject({ ...end, succeeded: false });
     expect(await exitsOf(job.id)).toEqual([3, 3, 3]);
     expect(await statusOf(job.id)).toEqual([409, null]);
-    expect(await statusOf(job.id, '?partial')).toEqual([200, 'false']);
-    expect(await statusOf(job.id, '?range=0:2')).toEqual([200, 'true']);
+    expect(await statusOf(job.id, '&partial')).toEqual([200, 'false']);
+    expect(await statusOf(job.id, '&range=0:2')).toEqual([200, 'true']);
     await expect(client.results.get(job.id)).rejects.toMatchObject({ code: 'WRONG_STATE' });
     await expect(client.results.load(job.id, { follow: true })).rejects.toMatchObject({ code: 'FAILED_RANGES' });
     expect((await client.results.load(job.id, { partial: true })).numRows).toBe(2);
