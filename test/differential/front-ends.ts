@@ -74,18 +74,8 @@ export default async (rows, context) => (await work(rows)).map((answer, i) => ({
   },
 
   map(command, url) {
-    const { flags, parallel, commitsEachCall } = command;
-    const options = {
-      ...Object.fromEntries((['again', 'amend', 'reuse'] as const).map((flag) => [flag, flags.includes(flag)])),
-      ...(flags.includes('run-name') && { run_name: NAME }),
-      processes: 1,
-      parallel,
-      options: {
-        maxAttempts: 1,
-        ...(commitsEachCall && { commitEvery: 1 }),
-        ...(flags.includes('at-most-once') && { delivery: 'at-most-once' }),
-      },
-    };
+    const name = command.flags.includes('run-name') && { run_name: NAME };
+    const options = { ...mapOptionsOf(command), ...name, processes: 1 };
     return pythonScript(command, url, options, 'show(polarisd.map(work, rows, return_exceptions=True, **options))');
   },
 
@@ -129,6 +119,46 @@ export default async (rows, context) => (await work(rows)).map((answer, i) => ({
       env: loopEnvOf(command),
     };
   },
+
+  // A worker has neither the files nor the variables of the script, so the data is a module, and the model a parameter.
+  client(command, url) {
+    const { code, comment, flags } = command;
+    const work = `import { get } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { data } from './data.mjs';
+// ${comment}
+export default async ({ id, text }, { params }) => {
+  const response = await new Promise((resolve, reject) => get('${url}/' + id + ':' + text, resolve).on('error', reject));
+  const { quote } = await json(response);
+  if (response.statusCode !== 200) throw new Error('bad row');
+  return [id, text, 'code${code}', data, params.model, quote].join(' ');
+};
+`;
+    const script = `import { readFileSync } from 'node:fs';
+import { PolarisClient } from 'polarisd';
+const client = new PolarisClient({ urls: [process.env.POLARIS_URL] });
+const rows = JSON.parse(readFileSync('rows.json', 'utf8'));
+const options = { ...JSON.parse(readFileSync(0, 'utf8')), params: { model: process.env.MODEL } };
+try {
+  for await (const answer of client.map('./work.mjs', rows, options)) console.log(answer);
+} catch (error) {
+  if (error.code === 'FAILED_RANGES') console.log('failed');
+  console.error(error.message);
+  process.exitCode = 1;
+}
+`;
+    const options = { ...mapOptionsOf(command), ...(flags.includes('run-name') && { runName: NAME }) };
+    return {
+      files: {
+        'rows.json': JSON.stringify(command.rows),
+        'data.mjs': `export const data = 'data${command.data}';\n`,
+        'work.mjs': work,
+        'main.mjs': script,
+        'options.json': JSON.stringify(options),
+      },
+      argv: scriptOf(command, url, 'node main.mjs'),
+    };
+  },
 };
 
 export function variablesOf(command: Command): Readonly<Record<string, string>> {
@@ -158,6 +188,18 @@ function runOf({ flags, parallel, commitsEachCall }: Command, ...words: readonly
   const given = flags.flatMap((flag) => RUN_FLAGS[flag]);
   if (commitsEachCall) given.push('--option', `commitEvery=${words.includes('--chunk') ? CHUNK_ROWS : 1}`);
   return ['polaris', 'run', ...words, '-j', String(parallel), ...ONE_ATTEMPT, ...given];
+}
+
+function mapOptionsOf({ flags, parallel, commitsEachCall }: Command): object {
+  return {
+    ...Object.fromEntries((['again', 'amend', 'reuse'] as const).map((flag) => [flag, flags.includes(flag)])),
+    parallel,
+    options: {
+      maxAttempts: 1,
+      ...(commitsEachCall && { commitEvery: 1 }),
+      ...(flags.includes('at-most-once') && { delivery: 'at-most-once' }),
+    },
+  };
 }
 
 function javascriptSettingsOf({ style }: Command): string {

@@ -6,7 +6,7 @@
  * for all of them, so that an ambiguity never becomes a fault.
  */
 import type { Observation } from './player.ts';
-import { type Command, type Flag, type FrontEndName, isLoop, type Row, rowName, type Step } from './story.ts';
+import { type Command, type Flag, type FrontEndName, isLoop, isScript, type Row, rowName, type Step } from './story.ts';
 
 export interface Start {
   readonly frontEnd: FrontEndName;
@@ -36,6 +36,8 @@ export type Ledger = readonly Entry[];
 export type Rule = (start: Start, ledger: Ledger, earlier: readonly Start[]) => string | null;
 
 const ROWS_SHOWN = 5;
+/** The parts that are an argument of the command in some front end. */
+const ARGUMENTS = ['inputName', 'code', 'comment', 'variable', 'key'] as const;
 
 export function describeRows(rows: readonly string[], what: string): string | null {
   return rows.length === 0 ? null : `${rows.length} rows ${what}, such as ${rows.slice(0, ROWS_SHOWN).join(' ')}`;
@@ -81,9 +83,31 @@ export function isNamed({ frontEnd, command: { flags } }: Start): boolean {
   return flags.includes('run-name') || (isLoop(frontEnd) && flags.includes('reuse'));
 }
 
-/** Named and unnamed starts never find each other's work, and `again` asks to forget it. */
+/** Whether the user has asked for answers that an earlier run has delivered. */
+export function keepsAnswers(start: Start): boolean {
+  return isNamed(start) || has(start, 'reuse') || has(start, 'amend');
+}
+
+export function hasKnownEffects(start: Start): boolean {
+  return start.frontEnd === 'backfill' || isAtMostOnce(start);
+}
+
+/** A run of `polaris run` sees only the variables that its command line names. */
+export function seesVariable({ frontEnd, command }: Start): boolean {
+  return isScript(frontEnd) || frontEnd === 'client' || command.style.namesModel === true;
+}
+
+/**
+ * `again` asks to forget all work. Named and unnamed starts do not find each other's, except that a new name adopts the
+ * unnamed run of the same command. Loops adopt nothing.
+ */
 export function visibleTo(start: Start, ledger: Ledger): Ledger {
-  return start.command.flags.includes('again') ? [] : ledger.filter((entry) => isNamed(entry) === isNamed(start));
+  if (has(start, 'again')) return [];
+  const own = ledger.filter((entry) => isNamed(entry) === isNamed(start));
+  if (own.length > 0 || !isNamed(start) || isLoop(start.frontEnd)) return own;
+  const isSameCommand = (entry: Entry) =>
+    haveSameRows(start, entry) && ARGUMENTS.every((part) => entry.command[part] === start.command[part]);
+  return ledger.slice(-1).filter((entry) => isSameCommand(entry) && ['unfinished', 'finished'].includes(entry.state));
 }
 
 export function afterStep(ledger: Ledger, step: Step, previous: Observation | undefined): Ledger {
@@ -125,7 +149,7 @@ export function entryOf(start: Start, visible: Ledger): Entry {
       ? sources.length > 0 && sources.every(({ failed }) => failed.some(({ id }) => id === row.id))
       : calls.some((call) => call.outcome === 'failed' && call.row === rowName(row));
   const failed = start.command.rows.filter(hasFailed);
-  // A stale result is finished, although its exit code is not 0.
+  // A run may be finished although its script has failed or was killed. It is over only with the exit code 0.
   const state = exit === 0 || done.length === rows.length ? 'finished' : 'unfinished';
   return { ...start, state, done, failed, effects: new Map(rows.map((row) => [row, effectsOf(row)])) };
 }

@@ -2,10 +2,6 @@
  * Plays generated stories with the present build. The oracle judges each of them.
  *
  *   npm run stories -- [--stories 200] [--from 2000] [--front-end NAME] [--verbose]
- *   npm run stories -- --oracle-only [--stories 200] [--from 2000]
- *
- * The first form also plays them with the last release, and adds the story of each change that changes.ts lists. It
- * fails if the builds differ in another way, or if such a story does not show its change.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,14 +9,11 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import pg from 'pg';
 import { startPostgres } from '../../chaos/servers.ts';
-import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { installRelease, LAST_RELEASE } from '../proof/release.ts';
-import { CHANGES, type Change } from './changes.ts';
-import { describeMismatch, findMismatch } from './comparison.ts';
 import { findFault } from './oracle.ts';
 import { type Observation, play } from './player.ts';
 import { FIRST_REPLAY_SEED, generateStory } from './plots.ts';
-import { describeCommand, describeStory, type Story } from './story.ts';
+import { describeCommand, describeStory, FRONT_END_NAMES, type Story } from './story.ts';
 
 /** The number of stories that are played at once: one per core of a small machine. */
 const LANES = 2;
@@ -30,7 +23,6 @@ const { values: flags } = parseArgs({
     stories: { type: 'string', default: '200' },
     from: { type: 'string', default: String(FIRST_REPLAY_SEED) },
     'front-end': { type: 'string' },
-    'oracle-only': { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
 });
@@ -43,14 +35,10 @@ function isWanted({ frontEnd }: Story): boolean {
   return frontEnd === (flags['front-end'] ?? frontEnd);
 }
 
-function generateStories(moreSeeds: readonly number[]): readonly Story[] {
-  const seeds = Array.from({ length: Number(flags.stories) }, (_, at) => Number(flags.from) + at);
-  return Array.from(new Set([...moreSeeds, ...seeds]), generateStory);
-}
-
 /** Returns true if all stories pass. A story that throws does not stop the others. */
-async function checkEach(all: readonly Story[], passes: (story: Story) => Promise<boolean>): Promise<boolean> {
-  const stories = all.filter(isWanted);
+async function checkAll(): Promise<boolean> {
+  const seeds = Array.from({ length: Number(flags.stories) }, (_, at) => Number(flags.from) + at);
+  const stories = seeds.map(generateStory).filter(isWanted);
   const left = stories.values();
   const failed: number[] = [];
   const lane = async (): Promise<void> => {
@@ -60,7 +48,18 @@ async function checkEach(all: readonly Story[], passes: (story: Story) => Promis
     }
   };
   await Promise.all(Array.from({ length: LANES }, lane));
-  print(`${stories.length - failed.length} of ${stories.length} stories pass`);
+  const printCount = (what: string, some: readonly Story[]) =>
+    print(`${some.filter(({ seed }) => !failed.includes(seed)).length} of ${some.length} ${what}`);
+  for (const name of FRONT_END_NAMES)
+    printCount(
+      `with ${name}`,
+      stories.filter(({ frontEnd }) => frontEnd === name),
+    );
+  printCount(
+    'begun by the last release',
+    stories.filter(({ beginsWithRelease }) => beginsWithRelease),
+  );
+  printCount('stories pass', stories);
   if (failed.length > 0) print(`Failed seeds: ${failed.join(' ')}`);
   return stories.length > 0 && failed.length === 0;
 }
@@ -82,27 +81,8 @@ function judge(story: Story, observations: readonly Observation[]): boolean {
   return fault === null;
 }
 
-function checkAlone(): Promise<boolean> {
-  return checkEach(generateStories([]), async (story) => judge(story, await play(story, PACKAGE_DIR, createDatabase)));
-}
-
-async function compare(): Promise<boolean> {
-  const trees = [installRelease(LAST_RELEASE), PACKAGE_DIR];
-  const stories = generateStories(CHANGES.flatMap(({ seed }) => seed ?? []));
-  const found: Change[] = [];
-  const havePassed = await checkEach(stories, async (story) => {
-    const [released = [], present = []] = await Promise.all(trees.map((tree) => play(story, tree, createDatabase)));
-    const isRight = judge(story, present);
-    const mismatch = findMismatch(story, released, present);
-    if (mismatch === null) return isRight;
-    const changes = CHANGES.filter(({ explains }) => explains(mismatch, released));
-    found.push(...changes);
-    if (changes.length === 0 || flags.verbose) print(describeMismatch(mismatch));
-    return isRight && changes.length > 0;
-  });
-  for (const change of CHANGES) print(`found ${found.filter((one) => one === change).length}×: ${change.name}`);
-  const expected = CHANGES.filter(({ seed }) => stories.some((one) => one.seed === seed && isWanted(one)));
-  return havePassed && expected.every((change) => found.includes(change));
+async function passes(story: Story): Promise<boolean> {
+  return judge(story, await play(story, { createDatabase, release: () => release }));
 }
 
 async function createDatabase(): Promise<string> {
@@ -111,12 +91,13 @@ async function createDatabase(): Promise<string> {
   return new URL(name, server.url).href;
 }
 
+const release = process.env['RELEASE'] ?? installRelease(LAST_RELEASE);
 const dir = mkdtempSync(join(tmpdir(), 'polaris-stories-'));
 const server = await startPostgres(dir);
 const admin = new pg.Pool({ connectionString: server.url, max: 1 });
 let databases = 0;
 try {
-  process.exitCode = (await (flags['oracle-only'] ? checkAlone() : compare())) ? 0 : 1;
+  process.exitCode = (await checkAll()) ? 0 : 1;
 } finally {
   await admin.end();
   await server.stop();

@@ -1,11 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { CHANGES } from './changes.ts';
-import { findMismatch } from './comparison.ts';
 import { findFault } from './oracle.ts';
 import type { Observation } from './player.ts';
-import { FIRST_PLOT_SEED, FIRST_REPLAY_SEED, generateStory } from './plots.ts';
+import { FIRST_REPLAY_SEED, generateStory } from './plots.ts';
 import {
   type Command,
+  describeCommand,
   FRONT_END_NAMES,
   type FrontEndName,
   firstFiles,
@@ -66,16 +65,16 @@ describe('an unfinished record', () => {
     expect(brokenRule('loop', KILLED, start('1 2 3', '', { ...more, exit: 1 }))).toMatch('is found');
   });
 
-  test.each<Partial<Played>>([
-    { steps: ['cancel'] },
-    { steps: ['remove all'] },
-    { flags: ['again'] },
-    { flags: ['run-name'] },
-    { code: 2 },
-    { key: 2, account: 'live' },
-    { out: 2, style: { settings: 'variables', sink: 'stream' } },
-  ])('need not be continued after %j', (more) => {
-    expect(brokenRule('map', KILLED, runAll(more))).toBeUndefined();
+  test.each<Partial<Played>>([{ steps: ['cancel'] }, { steps: ['remove all'] }, { flags: ['again'] }])(
+    'need not be continued after %j',
+    (more) => {
+      expect(brokenRule('map', KILLED, runAll(more))).toBeUndefined();
+    },
+  );
+
+  test('is adopted by a new name, except in a loop', () => {
+    expect(brokenRule('map', KILLED, runAll({ flags: ['run-name'] }))).toMatch('is found');
+    expect(brokenRule('loop', KILLED, runAll({ flags: ['run-name'] }))).toBeUndefined();
   });
 
   test('ends with the start that finishes it', () => {
@@ -157,26 +156,54 @@ test('reuse must see the job before an interrupted one', () => {
   expect(ruleFor('2 3 4')).toMatch('reuse sees');
 });
 
-test('a requeued script need not reuse a map whose answers it has used', () => {
-  const ruleFor = (frontEnd: FrontEndName, schedulerId: number) =>
-    brokenRule(
-      frontEnd,
-      runAll({ schedulerId: 1 }),
-      start('1 2 3 4', '1 2?', { schedulerId }),
-      start('1 2 3 4', '2 3 4', { schedulerId, flags: ['reuse'] }),
-    );
-  expect(ruleFor('map', 2)).toBeUndefined();
-  expect(ruleFor('map', 1)).toMatch('reuse sees');
-  expect(ruleFor('function', 2)).toMatch('reuse sees');
+describe('a change that Polaris sees', () => {
+  const refused = (more: Partial<Played>) => start('1 2 3', '', { exit: 1, stderr: 'add amend or again', ...more });
+
+  test.each(['program', 'loop', 'map', 'client'] as const)('stops an unfinished run of a %s', (frontEnd) => {
+    expect(brokenRule(frontEnd, FAILED, refused({ code: 2 }))).toBeUndefined();
+    expect(brokenRule(frontEnd, FAILED, refused({ code: 2, stderr: 'add again' }))).toMatch('after a change');
+    expect(brokenRule(frontEnd, FAILED, runAll({ data: 2 }))).toMatch('after a change');
+    expect(brokenRule(frontEnd, FAILED, runAll({ data: 2, flags: ['again'] }))).toBeUndefined();
+  });
+
+  test('makes another run if it is an argument', () => {
+    expect(brokenRule('client', FAILED, runAll({ variable: 2 }))).toBeUndefined();
+    expect(brokenRule('map', FAILED, runAll({ variable: 2 }))).toMatch('after a change');
+  });
+});
+
+describe('a run that is over', () => {
+  const refused = start('1 2 3', '', { exit: 1, stderr: 'add --again or --run-name' });
+
+  test('is refused only if it has known effects', () => {
+    expect(brokenRule('program', runAll(), runAll())).toBeUndefined();
+    expect(brokenRule('program', runAll(), refused)).toMatch('blocks no command');
+    expect(brokenRule('backfill', runAll(), refused)).toBeUndefined();
+    expect(brokenRule('backfill', runAll(), { ...refused, stderr: 'add --again' })).toMatch('finished effects');
+    expect(brokenAtMostOnce('client', runAll(), runAll())).toMatch('finished effects');
+    expect(brokenAtMostOnce('client', runAll(), runAll({ flags: ['again'] }))).toBeUndefined();
+    expect(brokenAtMostOnce('loop', runAll(), runAll())).toBeUndefined();
+  });
+
+  test.each(['run-name', 'reuse'] as const)('is not repeated by a command that adds %s', (flag) => {
+    expect(brokenRule('map', runAll(), start('1 2 3', '', { flags: [flag] }))).toBeUndefined();
+    expect(brokenRule('map', runAll(), runAll({ flags: [flag] }))).toMatch('keeps the answers');
+  });
+
+  test('is not one whose script has failed', () => {
+    const failed = runAll({ failsAtEnd: true, exit: 1 });
+    expect(brokenRule('map', failed, start('1 2 3', '', { out: 2 }))).toBeUndefined();
+    expect(brokenRule('map', failed, runAll({ out: 2 }))).toMatch('until its result is delivered');
+  });
 });
 
 test('a build does not pass by leaving rows out', () => {
   expect(brokenRule('program', FAILED, start('1 2 3', ''))).toBe('no row is left out');
-  expect(brokenRule('program', start('1', '', { exit: 2 }))).toBe('no row is left out');
+  expect(brokenRule('program', start('1', '', { exit: 3 }))).toBe('no row is left out');
 });
 
 describe('the values', () => {
-  const UNNAMED = 'an answer is right, or the last line names the difference';
+  const UNASKED = 'only amend keeps an answer across a change that Polaris sees';
   const VERIFIED = 'polaris: work: Verified: 3 of 3 points done';
   const naming = (name: string) => ({ stderr: `${VERIFIED}; earlier answers had another ${name}\n` });
 
@@ -189,44 +216,36 @@ describe('the values', () => {
     return { ...played, stdout: lines.join('') };
   }
 
-  /** The second start keeps the answer of the first row. */
+  /** The second start has one more row, and keeps the answer of the first row. */
   function ruleAfterKill(frontEnd: FrontEndName, more: Partial<Played>): string | undefined {
-    const next = start('1 2 3', '2 3', { stderr: VERIFIED, ...more });
-    return brokenRule(frontEnd, { ...KILLED, style: next.style }, printing(next, KILLED, next, next));
+    const next = start('1 2 3 4', '2 3 4', { stderr: VERIFIED, ...more });
+    return brokenRule(frontEnd, { ...KILLED, style: next.style }, printing(next, KILLED, next, next, next));
   }
 
   test.each<[string, Partial<Played>]>([
     ['code', { code: 2 }],
     ['../data.txt', { data: 2 }],
-    ['$MODEL', { variable: 2, flags: ['amend'] }],
-    ['CONFIG.out', { out: 2, price: 2 }],
+    ['$MODEL', { variable: 2 }],
     ['$API_TOKEN', { key: 2, account: 'live' }],
-    ['HEADERS', { key: 2, price: 2 }],
-  ])('of an earlier start may be kept only if the last line names %s', (name, change) => {
-    expect(ruleAfterKill('loop', change)).toBe(UNNAMED);
-    expect(ruleAfterKill('loop', { ...change, ...naming('credential') })).toBe(UNNAMED);
-    expect(ruleAfterKill('loop', { ...change, stderr: `${name} has changed\n${VERIFIED}` })).toBe(UNNAMED);
-    expect(ruleAfterKill('loop', { ...change, ...naming(name) })).toBeUndefined();
+  ])('of other %s need amend, whatever the last line says', (name, change) => {
+    expect(ruleAfterKill('loop', { ...change, ...naming(name) })).toBe(UNASKED);
+    expect(ruleAfterKill('map', { ...change, flags: ['reuse'] })).toBe(UNASKED);
+    expect(ruleAfterKill('loop', { ...change, flags: ['amend'] })).toBeUndefined();
   });
 
-  test('of a service may be old, and so may a variable that the command line of a program does not name', () => {
-    expect(ruleAfterKill('loop', { price: 2 })).toBeUndefined();
+  test('that amend has accepted stay accepted, until the next change', () => {
+    const amended = start('1 2 3', '2 3!', { code: 2, flags: ['amend'] });
+    const ruleFor = (code: number) => {
+      const last = start('1 2 3 4', '2 3 4', { code });
+      return brokenRule('loop', KILLED, amended, { ...printing(last, KILLED, last, last, last), stderr: 'aside' });
+    };
+    expect([ruleFor(2), ruleFor(3)]).toEqual([undefined, UNASKED]);
+  });
+
+  test('of an unfinished run may have an old price, or a variable that no command line names', () => {
+    expect(ruleAfterKill('loop', { price: 2, out: 2, key: 2 })).toBeUndefined();
     expect(ruleAfterKill('program', { variable: 2 })).toBeUndefined();
-    expect(ruleAfterKill('program', { variable: 2, style: { namesModel: true } })).toBe(UNNAMED);
-    expect(ruleAfterKill('map', { variable: 2 })).toBe(UNNAMED);
-  });
-
-  test('of other code are not named by a single hash, or by advice', () => {
-    const lines = ['by code a74805', 'If you change the code, add --amend', 'by code a74805 and 8eb4dc'];
-    expect(lines.map((stderr) => ruleAfterKill('function', { code: 2, stderr }))).toEqual([
-      UNNAMED,
-      UNNAMED,
-      undefined,
-    ]);
-  });
-
-  test('need no name if the start is refused', () => {
-    expect(brokenRule('loop', KILLED, start('1 2 3', '', { key: 2, account: 'live', exit: 1 }))).toBeUndefined();
+    expect(ruleAfterKill('program', { variable: 2, style: { namesModel: true } })).toBe(UNASKED);
   });
 
   test('must belong to their rows, and come from a call', () => {
@@ -243,30 +262,43 @@ describe('the values', () => {
 
   test('of a backfill are those in its table', () => {
     const table = ['1 ×1 ok code1', '2 ×1 ok code2', '3 ×1 ok code2'];
-    const ruleFor = (stderr: string) =>
-      brokenRule('backfill', KILLED, start('1 2 3', '2 3', { code: 2, flags: ['amend'], table, stderr }));
-    expect(['Verified', 'Verified; changed on the way: statement'].map(ruleFor)).toEqual([UNNAMED, undefined]);
+    const ruleFor = (more: Partial<Played>) =>
+      brokenRule('backfill', KILLED, start('1 2 3', '2 3', { code: 2, table, ...more }));
+    expect([ruleFor({}), ruleFor({ flags: ['amend'] })]).toEqual([UNASKED, undefined]);
   });
 
   test('must be in the output file of this start', () => {
-    const renamed = { style: { settings: 'variables', sink: 'stream' }, out: 2, written: ['2:ok', '3:ok'] } as const;
+    const renamed = {
+      style: { settings: 'variables', sink: 'stream' },
+      out: 2,
+      written: ['2:ok', '3:ok', '4:ok'],
+    } as const;
     expect(ruleAfterKill('loop', renamed)).toMatch('the output file');
-    expect(ruleAfterKill('loop', { ...renamed, ...naming('CONFIG.out') })).toBeUndefined();
-    expect(ruleAfterKill('loop', { ...renamed, written: ['1:ok', '2:ok', '3:ok'] })).toBeUndefined();
+    expect(ruleAfterKill('loop', { ...renamed, ...naming('CONFIG.out') })).toMatch('the output file');
+    expect(ruleAfterKill('loop', { ...renamed, flags: ['amend'] })).toBeUndefined();
+    expect(ruleAfterKill('loop', { ...renamed, written: ['1:ok', '2:ok', '3:ok', '4:ok'] })).toBeUndefined();
   });
 
-  test('of a finished map are computed again after another unread field, unless it is named, amended or failed', () => {
-    const ruleFor = (first: Played, more: Partial<Played> = {}) => {
-      const next = start('1 2 3', '', { out: 2, flags: first.flags, ...naming('args.out'), ...more });
-      return brokenRule('map', first, printing(next, first, first, first));
-    };
-    const failed = runAll({ failsAtEnd: true, exit: 1 });
-    expect(ruleFor(runAll())).toMatch('a finished map runs again');
-    expect(ruleFor(runAll(), { flags: ['amend'] })).toBeUndefined();
-    expect(ruleFor(runAll({ flags: ['run-name'] }))).toBeUndefined();
-    expect(ruleFor(runAll({ flags: ['at-most-once'] }))).toBeUndefined();
-    expect(ruleFor(failed)).toBeUndefined();
-    expect(brokenRule('map', failed, runAll({ out: 2 }))).toMatch('keeps its finished map');
+  test.each(['program', 'loop', 'map', 'client'] as const)(
+    'of a %s that has ended well are not replayed unasked',
+    (frontEnd) => {
+      const ruleFor = (first: Played, more: Partial<Played> = {}) => {
+        const next = start('1 2 3', '', { price: 2, flags: first.flags, ...naming('price'), ...more });
+        return brokenRule(frontEnd, first, printing(next, first, first, first));
+      };
+      expect(ruleFor(runAll())).toMatch('is over');
+      expect(ruleFor(runAll(), { flags: ['amend'] })).toBeUndefined();
+      expect(ruleFor(runAll({ flags: ['run-name'] }))).toBeUndefined();
+      expect(ruleFor(runAll({ flags: ['run-name'] }), { flags: ['run-name', 'again'] })).toMatch('is over');
+      expect(ruleFor(runAll({ exit: 'killed' }))).toBeUndefined();
+    },
+  );
+
+  test('of a run that is over do not return with the next, unfinished one', () => {
+    const [over, killed] = [runAll(), { ...KILLED, price: 2 }];
+    const next = start('1 2 3', '2 3', { price: 2 });
+    expect(brokenRule('program', over, killed, printing(next, killed, next, next))).toBeUndefined();
+    expect(brokenRule('program', over, killed, printing(next, over, next, next))).toMatch('is over');
   });
 
   test('of an interrupted rerun are not replaced by older ones, whatever the last line says', () => {
@@ -292,24 +324,21 @@ describe('the values', () => {
     expect(ruleAfter(2, '1 4 5')).toMatch('reuse sees the job before');
   });
 
-  test('are not excused by a last line that names what has not changed, or that shows a key', () => {
-    expect(ruleAfterKill('loop', naming('$MODEL'))).toMatch('only what has changed');
+  test('are not accompanied by a key', () => {
     expect(ruleAfterKill('loop', { key: 2, ...naming(`$API_TOKEN ${keyOf(KILLED)}`) })).toBe('no message has a key');
   });
 });
 
-test('the builds may differ where the oracle faults the release', () => {
-  const isAccepted = (released: readonly Played[], present: readonly Played[]) => {
-    const mismatch = findMismatch(storyOf('loop', ...released), released, present)!;
-    return CHANGES.some(({ explains }) => explains(mismatch, released));
-  };
-  const right = [FAILED, start('1 2 3', '3')];
-  const wrong = [FAILED, runAll()];
-  expect([isAccepted(wrong, right), isAccepted(right, wrong)]).toEqual([true, false]);
+test.each(FRONT_END_NAMES)('the last release begins some stories with %s, and leaves their run unfinished', (name) => {
+  const begun = Array.from({ length: 300 }, (_, at) => generateStory(FIRST_REPLAY_SEED + at)).filter(
+    ({ frontEnd, beginsWithRelease }) => frontEnd === name && beginsWithRelease,
+  );
+  expect(begun).not.toEqual([]);
+  for (const { commands } of begun) expect(describeCommand(commands[0]!)).toMatch(/:bad|id \d+ fails|killed/);
 });
 
-test.each(FRONT_END_NAMES)('300 stories take each step with the front end %s', (name) => {
-  const taken = Array.from({ length: 300 }, (_, at) => generateStory(FIRST_PLOT_SEED + at))
+test.each(FRONT_END_NAMES)('600 stories take each step with the front end %s', (name) => {
+  const taken = Array.from({ length: 600 }, (_, at) => generateStory(FIRST_REPLAY_SEED + at))
     .flatMap(({ frontEnd, commands }) => (frontEnd === name ? commands : []))
     .flatMap(({ steps, edits, isSpotCheck }) => [...steps, ...edits, isSpotCheck && 'spot-check']);
   expect(taken).toEqual(expect.arrayContaining(['move', 'cancel', 'clean up', 'variable', 'requeue']));

@@ -1,9 +1,9 @@
 /**
- * Judges one build by the calls that it really made and the answers that it gave, since a comparison misses the faults
- * that two builds share. The rules about answers are in values.ts.
+ * Judges a story by the calls that it really made and the answers that it gave. The rules about answers are in values.ts.
  *
- * Each rule is a promise of docs/reference/changes.md, reruns.md, maps.md or guarantees.md. Where those allow several
- * outcomes, such as keeping the rows or refusing, so does the oracle.
+ * A run that has ended well is over, and the same command runs anew, unless it would repeat known effects. An unfinished
+ * run continues if nothing that Polaris sees has changed, and is refused otherwise. Each rule is a promise of the
+ * manual. Where that allows several outcomes, such as keeping the rows or refusing, so does the oracle.
  */
 import {
   afterStart,
@@ -14,19 +14,22 @@ import {
   entryOf,
   has,
   hasAnswered,
+  hasKnownEffects,
   hasRows,
   haveSameRows,
   isAtMostOnce,
   isNamed,
   isRefused,
+  keepsAnswers,
   type Ledger,
   type Rule,
   rowsOf,
   type Start,
+  seesVariable,
   visibleTo,
 } from './ledger.ts';
 import type { Observation } from './player.ts';
-import { type Files, isLoop, isScript, type Story } from './story.ts';
+import { type Files, isLoop, type Story } from './story.ts';
 import { VALUE_RULES } from './values.ts';
 
 export interface Fault {
@@ -50,17 +53,45 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
     return repeatsOf(start, entry.done, contested);
   },
 
-  'a script that has failed keeps its finished map'(start, ledger) {
+  'an unfinished run is refused after a change'(start, ledger) {
     const last = ledger.at(-1);
-    if (last?.state !== 'finished' || !last.command.failsAtEnd) return null;
-    return haveSameRows(start, last) && isUnchanged(start, last) ? repeatsOf(start, last.done) : null;
+    if (last?.state !== 'unfinished' || last.done.length === 0 || has(start, 'amend')) return null;
+    if (!haveSameRows(start, last) || hasOtherArguments(start, last) || !hasSeenChange(start, last)) return null;
+    return isRefused(start.seen) ? missingWords(start, ['amend', 'again']) : 'the command was not refused';
+  },
+
+  'a finished run is kept until its result is delivered'(start, ledger) {
+    const last = ledger.at(-1);
+    if (last?.state !== 'finished' || last.seen.exit === 0) return null;
+    if (!haveSameRows(start, last) || !isUnchanged(start, last)) return null;
+    return isRefused(start.seen) ? 'the command was refused' : repeatsOf(start, last.done);
+  },
+
+  'a run that is over blocks no command'(start, ledger) {
+    const mayRefuse = keepsAnswers(start) || hasKnownEffects(start) || ledger.some(({ seen }) => seen.exit !== 0);
+    return isRefused(start.seen) && (has(start, 'again') || !mayRefuse) ? 'the command was refused' : null;
+  },
+
+  'finished effects are refused'(start, ledger) {
+    const entry = ledger.findLast((one) => haveSameRows(start, one) && !hasOtherArguments(start, one));
+    if (entry?.state !== 'finished' || !hasKnownEffects(start)) return null;
+    if (keepsAnswers(start) || entry.seen.exit !== 0 || entry !== ledger.at(-1)) return repeatsOf(start, entry.done);
+    return isRefused(start.seen) ? missingWords(start, ['again', 'run.?name']) : 'the command was not refused';
+  },
+
+  'a name or reuse keeps the answers'(start, ledger) {
+    const last = ledger.at(-1);
+    if (last?.state !== 'finished' || !(isNamed(start) || has(start, 'reuse')) || !isUnchanged(start, last))
+      return null;
+    // Rows that `reuse` could take from several jobs have their own rules.
+    if (!isNamed(start) && ledger.length > 1) return null;
+    return isRefused(start.seen) && haveSameRows(start, last) ? 'the command was refused' : repeatsOf(start, last.done);
   },
 
   'a notice names a record that stays aside'(start, ledger) {
     const entry = unfinishedWithRowsOf(start, ledger);
     if (entry === undefined || /amend|aside|unfinished/i.test(start.seen.stderr)) return null;
-    // After a change of code, a map on a job is another map.
-    if (!isLoop(start.frontEnd) && !isUnchanged(start, entry)) return null;
+    if (!isLoop(start.frontEnd) && hasOtherArguments(start, entry)) return null;
     return repeatsOf(start, entry.done, contestedRows(start, entry, ledger));
   },
 
@@ -84,17 +115,13 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
     if (ledger.some(({ command, done }) => command.isSpotCheck && done.some((row) => rowsOf(start).includes(row))))
       return null;
     const ways = canReuse(start) && !has(start, 'reuse') ? ['reuse', 'again'] : ['again'];
-    const missing = ways.filter((way) => !start.seen.stderr.includes(way));
-    return missing.length > 0 ? `it lacks ${missing.join(' and ')}` : null;
+    return missingWords(start, ways);
   },
 
   'reuse sees the job before an interrupted one'(start, ledger) {
     const [before, last] = [ledger.at(-2), ledger.at(-1)];
     if (before?.state !== 'finished' || last?.state !== 'unfinished' || last.seen.exit !== 'killed') return null;
     if (!canReuse(start) || !has(start, 'reuse') || !isUnchanged(start, before)) return null;
-    // Once a script has used the answers, even the scheduler's id counts.
-    const isUsed = start.frontEnd === 'map' && before.seen.exit === 0 && !isAtMostOnce(before);
-    if (isUsed && before.command.schedulerId !== start.command.schedulerId) return null;
     const begun = before.done.filter((row) => last.effects.has(row));
     return repeatsOf(start, begun, contestedRows(start, last, ledger));
   },
@@ -102,7 +129,9 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
   'at-most-once is refused if the latest record was removed'(start, ledger) {
     const last = ledger.at(-1);
     if (last?.state !== 'removed' || !isAtMostOnce(start) || !canReuse(start) || !isUnchanged(start, last)) return null;
-    return has(start, 'reuse') || haveSameRows(start, last) ? repeatsOf(start, last.done) : null;
+    // A cluster remembers only the id of a deleted job, which follows from its rows.
+    const isReused = has(start, 'reuse') && start.frontEnd !== 'client';
+    return isReused || haveSameRows(start, last) ? repeatsOf(start, last.done) : null;
   },
 
   'none ran twice'(start, ledger) {
@@ -131,36 +160,35 @@ const CALL_RULES: Readonly<Record<string, Rule>> = {
 };
 
 /** Returns the first fault. Later commands start from a wrong state, so they prove nothing. */
-export function findFault(story: Story, observations: readonly Observation[]): Fault | null {
-  return findFaults(story, observations)[0] ?? null;
-}
-
-/** Returns each rule that each command breaks, in the order of the commands. */
-export function findFaults({ frontEnd, commands }: Story, observations: readonly Observation[]): readonly Fault[] {
+export function findFault({ frontEnd, commands }: Story, observations: readonly Observation[]): Fault | null {
   const starts = observations.map((seen, position) => ({ frontEnd, command: commands[position]!, seen }));
-  const faults: Fault[] = [];
   let ledger: Ledger = [];
   for (const [position, start] of starts.entries()) {
     for (const step of start.command.steps) ledger = afterStep(ledger, step, observations[position - 1]);
     for (const [rule, check] of Object.entries<Rule>({ ...CALL_RULES, ...VALUE_RULES })) {
       const text = check(start, visibleTo(start, ledger), starts.slice(0, position));
-      if (text !== null) faults.push({ position, rule, text });
+      if (text !== null) return { position, rule, text };
     }
     ledger = afterStart(ledger, start);
   }
-  return faults;
+  return null;
 }
 
-/**
- * The folder's path, the input's name, the scheduler's id and an unread field are no changes. Only scripts compare
- * variables.
- */
+/** Whether the start differs in a way that Polaris must see, and that would change the answers. */
+function hasSeenChange(start: Start, entry: Entry): boolean {
+  const differs = (part: keyof Files) => start.command[part] !== entry.command[part];
+  if (start.frontEnd === 'http') return differs('account');
+  if (start.frontEnd === 'backfill') return differs('code');
+  return differs('code') || differs('data') || differs('account') || (seesVariable(start) && differs('variable'));
+}
+
+/** The folder's path, the input's name, the scheduler's id and an unread field are no changes. */
 function isUnchanged(start: Start, entry: Entry): boolean {
   const { frontEnd, command } = start;
   const differs = (part: keyof Files) => command[part] !== entry.command[part];
   // An `http` job has no code.
   if (frontEnd === 'http') return !differs('key');
-  if (isScript(frontEnd) && differs('variable')) return false;
+  if (seesVariable(start) && differs('variable')) return false;
   // A worker imports the script of a map, and so reads each variable that its top level names.
   const importsOut = frontEnd === 'map' && command.style.settings === 'variables';
   if (differs('out') && (command.style.sink !== undefined || importsOut || hasOtherCommandLine(start, entry)))
@@ -187,6 +215,18 @@ function hasLostSuccessor(entry: Entry, ledger: Ledger): boolean {
   return later.some((one) => one.state === 'removed' && canReuse(one) && (has(one, 'reuse') || has(one, 'amend')));
 }
 
+/** Other arguments make another run. Those of an unfinished job with effects may be refused instead. */
+function hasOtherArguments(start: Start, entry: Entry): boolean {
+  const differs = (part: keyof Files) => !isNamed(start) && start.command[part] !== entry.command[part];
+  if (start.frontEnd === 'http') return differs('key');
+  if (start.frontEnd === 'backfill') return differs('code') || differs('comment');
+  return hasOtherParams(start, entry) || hasOtherCommandLine(start, entry);
+}
+
+function hasOtherParams(start: Start, entry: Entry): boolean {
+  return start.frontEnd === 'client' && !isNamed(start) && start.command.variable !== entry.command.variable;
+}
+
 /** Each command line of an unnamed loop has its own run. */
 function hasOtherCommandLine(start: Start, entry: Entry): boolean {
   const { style, out } = start.command;
@@ -207,17 +247,25 @@ function unfinishedWithRowsOf(start: Start, ledger: Ledger): Entry | undefined {
       isUnchanged({ ...start, command: { ...start.command, out: one.command.out } }, one) &&
       start.command.style.sink === undefined &&
       haveSameRows(start, one));
-  const entries = ledger.filter(isInReach);
+  const entries = ledger.filter((one) => isInReach(one) && !hasOtherParams(start, one));
   const entry = entries.findLast((one) => haveSameRows(start, one)) ?? entries.findLast(isRepaired);
   return entry?.state === 'unfinished' ? entry : undefined;
 }
 
 /** Returns an unfinished entry of which the start has all done rows, and a failed row with another text. */
 function correctedBy(start: Start, ledger: Ledger): Entry | undefined {
-  return ledger.findLast(({ state, done, failed }) => {
+  return ledger.findLast((entry) => {
+    const { state, done, failed } = entry;
+    if (hasOtherParams(start, entry)) return false;
     if (state !== 'unfinished' || done.length === 0 || !hasRows(start, done)) return false;
     return failed.some((old) => start.command.rows.some(({ id, text }) => id === old.id && text !== old.text));
   });
+}
+
+/** @param words are patterns, since each front end has its own spelling */
+function missingWords({ seen }: Start, words: readonly string[]): string | null {
+  const missing = words.filter((word) => !new RegExp(word, 'i').test(seen.stderr));
+  return missing.length > 0 ? `the refusal lacks ${missing.join(' and ')}` : null;
 }
 
 function begunRowsOf({ effects }: Entry): readonly string[] {

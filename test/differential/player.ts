@@ -21,6 +21,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { orNull } from '../../src/base/failures/or-null.ts';
+import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import type { RunJson } from '../../src/cli/runs/runs-list.ts';
 import { type Holder, RunFolder } from '../../src/run/folder/run-folder.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
@@ -28,6 +29,7 @@ import { NO_CLUSTER } from '../support/no-cluster.ts';
 import { NO_SYNC } from '../support/no-sync.ts';
 import { processEnd } from '../support/processes.ts';
 import { barePython } from '../support/python-interpreter.ts';
+import { createCluster, type StoryCluster } from './cluster.ts';
 import { FRONT_ENDS, type Invocation, variablesOf } from './front-ends.ts';
 import { type Command, outPathOf, type Step, type Story } from './story.ts';
 import { createTable, type Effects, startService, type Target } from './targets.ts';
@@ -43,7 +45,6 @@ export interface Observation extends Effects {
    * The stdout of a killed command counts as empty, since the command may not have printed all that it has committed.
    */
   readonly stdout: string;
-  /** Messages may change between releases, so they are not compared. */
   readonly stderr: string;
   /** The states that `polaris runs` lists after a spot check. */
   readonly listed?: readonly string[];
@@ -56,41 +57,70 @@ interface Shell {
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** Returns the URL of an empty PostgreSQL database. */
-export type CreateDatabase = () => Promise<string>;
+/** What only some stories need. */
+export interface Supplies {
+  /** Returns the URL of an empty PostgreSQL database. */
+  createDatabase(): Promise<string>;
+  /** Returns the built checkout of the last release. */
+  release(): string;
+}
 
-/** @param tree is a built checkout */
-export async function play(story: Story, tree: string, createDatabase: CreateDatabase): Promise<Observation[]> {
+export async function play(story: Story, { createDatabase, release }: Supplies): Promise<Observation[]> {
   const home = mkdtempSync(join(tmpdir(), 'polaris-story-'));
-  let shell: Shell = { cwd: join(home, 'site/project'), env: install(tree, home) };
+  const firstTree = story.beginsWithRelease ? release() : PACKAGE_DIR;
+  let shell: Shell = { cwd: join(home, 'site/project'), env: install(firstTree, home) };
   mkdirSync(shell.cwd, { recursive: true });
   // The archives precede the first command, so that no time of their files shows a change.
   const archived = story.commands.filter(({ edits }) => edits.includes('older data'));
   for (const command of archived) archiveData(archiveOf(home, command), command);
   const target = story.frontEnd === 'backfill' ? await createTable(await createDatabase()) : await startService();
+  const cluster = story.frontEnd === 'client' ? await createCluster(join(home, 'cluster'), shell.env) : undefined;
   try {
+    await cluster?.start(firstTree);
     const observations: Observation[] = [];
-    for (const command of story.commands) {
-      for (const step of command.steps) shell = await takeStep(step, shell, observations.at(-1));
+    for (const [position, command] of story.commands.entries()) {
+      if (position === 1 && story.beginsWithRelease) {
+        shell = { ...shell, env: install(PACKAGE_DIR, home) };
+        await cluster?.start(PACKAGE_DIR);
+      }
+      for (const step of command.steps) shell = await takeStep(step, shell, observations.at(-1), cluster);
       if (archived.includes(command)) shell = await takeOlderData(archiveOf(home, command), command, shell);
       const invocation = FRONT_ENDS[story.frontEnd](command, target.url);
       saveChanged(shell.cwd, invocation.files);
       await target.prepare(command);
-      const env = { ...shell.env, ...variablesOf(command), ...invocation.env };
-      const ended = await execute({ ...invocation, env }, shell.cwd, target);
-      const runs = command.isSpotCheck && { listed: (await listRuns(shell)).map(({ state }) => state) };
+      const env = {
+        ...shell.env,
+        ...variablesOf(command),
+        ...invocation.env,
+        ...(cluster && { POLARIS_URL: cluster.url }),
+      };
+      const ended = await execute({ ...invocation, env }, shell.cwd, target, cluster);
+      if (ended.exit === 'killed' && cluster !== undefined) {
+        // The job outlives its client, so a cancel must come before the job's end.
+        if (story.commands[position + 1]?.steps.includes('cancel')) await cluster.cancelRunning();
+        else target.release?.();
+      }
+      await cluster?.settle();
+      const runs = command.isSpotCheck &&
+        cluster === undefined && { listed: (await listRuns(shell)).map(({ state }) => state) };
       const output = command.style.sink !== undefined && { written: readOutput(shell.cwd, command) };
       observations.push({ ...ended, ...runs, ...output, ...(await target.effects()) });
     }
     return observations;
   } finally {
+    await cluster?.close();
     await target.close();
     // The job hosts of a killed node may still be writing.
     rmSync(home, { recursive: true, force: true, maxRetries: 10 });
   }
 }
 
-async function takeStep(step: Step, shell: Shell, previous: Observation | undefined): Promise<Shell> {
+async function takeStep(
+  step: Step,
+  shell: Shell,
+  previous: Observation | undefined,
+  cluster: StoryCluster | undefined,
+): Promise<Shell> {
   switch (step) {
     case 'move': {
       const cwd = `${shell.cwd}-moved`;
@@ -104,14 +134,15 @@ async function takeStep(step: Step, shell: Shell, previous: Observation | undefi
       return { ...shell, cwd: join(`${site}-copy`, basename(shell.cwd)) };
     }
     case 'cancel': {
-      const [newest] = previous?.exit === 'killed' ? await listRuns(shell) : [];
+      const [newest] = previous?.exit === 'killed' && cluster === undefined ? await listRuns(shell) : [];
       // A loop may have been killed before it got a job.
       if (newest?.state === 'stopped' && newest.job !== null) await polaris(shell, 'job', 'cancel', newest.job);
       return shell;
     }
     case 'clean up':
     case 'remove all':
-      await polaris(shell, 'runs', 'remove', step === 'clean up' ? '--finished' : '--all');
+      if (cluster !== undefined) await cluster.remove(step === 'clean up' ? 'succeeded or cancelled' : 'all');
+      else await polaris(shell, 'runs', 'remove', step === 'clean up' ? '--finished' : '--all');
       return shell;
   }
 }
@@ -128,6 +159,7 @@ async function polaris(shell: Shell, ...args: readonly string[]): Promise<string
 function install(tree: string, home: string): Readonly<Record<string, string>> {
   const bin = join(home, 'bin');
   for (const folder of [bin, join(home, 'node_modules')]) mkdirSync(folder, { recursive: true });
+  rmSync(join(home, 'node_modules/polarisd'), { force: true });
   symlinkSync(tree, join(home, 'node_modules/polarisd'));
   const commands = { polaris: [process.execPath, join(tree, 'dist/bin/polaris.js')], python3: barePython() };
   for (const [name, words] of Object.entries(commands)) {
@@ -189,6 +221,7 @@ async function execute(
   { argv, env }: Invocation,
   cwd: string,
   target: Target,
+  cluster: StoryCluster | undefined,
 ): Promise<Omit<Observation, keyof Effects>> {
   const [program = '', ...args] = argv;
   const child = spawn(program, args, { cwd, env, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -199,7 +232,8 @@ async function execute(
     if (ended !== null) return { exit: child.exitCode ?? 'killed', stdout: ended[0], stderr: ended[1] };
     const nodes = workingNodes(cwd);
     const isLate = Date.now() > deadline;
-    if (!isLate && (nodes[0] === undefined || !(await target.isHolding(nodes[0])))) continue;
+    const node = cluster ?? nodes[0];
+    if (!isLate && (node === undefined || !(await target.isHolding(node)))) continue;
     // The node of a script is in a process group of its own.
     const others = nodes.map(({ pid }) => pid).filter((pid) => pid !== child.pid);
     const hosts = jobHosts(cwd);

@@ -6,6 +6,7 @@
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import {
   applyEdits,
+  BAD,
   CHUNK_ROWS,
   type Command,
   type Edit,
@@ -15,6 +16,7 @@ import {
   type FrontEndName,
   firstFiles,
   generateFreeStory,
+  isLoop,
   isScript,
   pick,
   pickSome,
@@ -23,12 +25,14 @@ import {
   type Style,
 } from './story.ts';
 
-/** All lower seeds give free stories, so that a new plot does not change those that tests and changes.ts name. */
+/** All lower seeds give free stories, so that a new plot does not change those that tests name. */
 export const FIRST_PLOT_SEED = 1_000;
-/** From this seed on, some stories follow REPLAY_PLOTS. */
+/** From this seed on, some stories follow REPLAY_PLOTS, use `client`, or begin with the last release. */
 export const FIRST_REPLAY_SEED = 2_000;
 const FREE_SHARE = 0.15;
 const REPLAY_SHARE = 0.5;
+/** The share of the stories with an unfinished first command in which the last release plays it. */
+const RELEASE_SHARE = 0.35;
 
 type Chances<T extends string> = Partial<Record<T, number>>;
 
@@ -128,7 +132,26 @@ function inScripts(styles: readonly Style[]): ReplayPlot['styles'] {
   return { map: styles, resumable: styles, loop: styles };
 }
 
+const EVERYWHERE: ReplayPlot['styles'] = Object.fromEntries(FRONT_END_NAMES.map((name) => [name, PLAIN]));
+
 const REPLAY_PLOTS: Readonly<Record<string, ReplayPlot>> = {
+  'a nightly command': {
+    styles: EVERYWHERE,
+    openings: ['success', 'success', 'outage', 'kill'],
+    flags: { 'at-most-once': 0.3 },
+    scenes: [{ edits: { price: 1 }, kill: 0.2 }, { edits: { price: 1 } }, { edits: { price: 1 } }],
+  },
+  'an edit in the middle': {
+    styles: { ...EVERYWHERE, program: [{ namesModel: true }] },
+    openings: UNFINISHED,
+    scenes: [{ edits: { code: 0.5, data: 0.4, variable: 0.4 } }, { flags: { amend: 0.6, again: 0.3 } }, {}],
+  },
+  'a late name': {
+    styles: { program: PLAIN, function: PLAIN, http: PLAIN, backfill: PLAIN, map: PLAIN, client: PLAIN },
+    openings: ['success', 'success', 'outage'],
+    flags: { reuse: 0, 'run-name': 0, 'at-most-once': 0.5 },
+    scenes: [{ edits: { price: 1 }, flags: { 'run-name': 1 } }, { flags: { 'run-name': 1 } }],
+  },
   'the next night': {
     styles: inScripts(SETTINGS),
     openings: ['success', 'success', 'failure at the end'],
@@ -173,7 +196,7 @@ const REPLAY_PLOTS: Readonly<Record<string, ReplayPlot>> = {
     scenes: [{ edits: { variable: 1 }, kill: 0.2 }, { edits: { variable: 0.4 } }],
   },
   'an interrupted rerun': {
-    styles: { program: PLAIN, function: PLAIN, chunks: PLAIN, http: PLAIN, map: PLAIN },
+    styles: { program: PLAIN, function: PLAIN, chunks: PLAIN, http: PLAIN, map: PLAIN, client: PLAIN },
     openings: ['success'],
     flags: { reuse: 0, 'run-name': 0 },
     scenes: [
@@ -191,9 +214,23 @@ export function isReplaySeed(seed: number, prng = createPrng(seed).fork()): bool
   return seed >= FIRST_REPLAY_SEED && prng.chance(REPLAY_SHARE);
 }
 
-/** Consecutive seeds take the front ends in turn, and then the next plot. */
 export function generateStory(seed: number): Story {
   const prng = createPrng(seed).fork();
+  const story = chooseStory(seed, prng);
+  const beginsWithRelease = seed >= FIRST_REPLAY_SEED && beginsUnfinished(story) && prng.chance(RELEASE_SHARE);
+  return { ...story, beginsWithRelease };
+}
+
+/** The job of a killed client runs to its end. */
+export function beginsUnfinished({ frontEnd, commands }: Story): boolean {
+  const { rows, failingId, killPosition } = commands[0]!;
+  return (
+    failingId !== null || rows.some(({ text }) => text === BAD) || (killPosition !== null && frontEnd !== 'client')
+  );
+}
+
+/** Consecutive seeds take the front ends in turn, and then the next plot. */
+function chooseStory(seed: number, prng: Prng): Story {
   if (isReplaySeed(seed, prng)) {
     const { plot, frontEnd } = REPLAYS[seed % REPLAYS.length]!;
     const flags = { ...REPLAY_FLAGS, ...plot.flags };
@@ -201,9 +238,10 @@ export function generateStory(seed: number): Story {
     return { seed, frontEnd, commands };
   }
   if (seed < FIRST_PLOT_SEED || prng.chance(FREE_SHARE)) return generateFreeStory(seed);
-  const frontEnd = FRONT_END_NAMES[seed % FRONT_END_NAMES.length]!;
+  const names = FRONT_END_NAMES.filter((name) => name !== 'client' || seed >= FIRST_REPLAY_SEED);
+  const frontEnd = names[seed % names.length]!;
   const plots = Object.values(PLOTS);
-  const plot = plots[Math.floor(seed / FRONT_END_NAMES.length) % plots.length]!;
+  const plot = plots[Math.floor(seed / names.length) % plots.length]!;
   return { seed, frontEnd, commands: followPlot(plot, frontEnd, {}, prng) };
 }
 
@@ -226,8 +264,8 @@ function followPlot(plot: Plot, frontEnd: FrontEndName, style: Style, prng: Prng
     const isSpotCheck = scene.isSpotCheck === true && tried.length > 0 && frontEnd !== 'backfill';
     const isKilled = prng.chance(scene.kill ?? 0);
     const isAgain = ownFlags.includes('again');
-    // `amend` contradicts `again`, and `polaris run` refuses it without an earlier job.
-    const mayAmend = !isAgain && (at > 0 || isScript(frontEnd));
+    // `amend` contradicts `again`, and only a loop accepts it without an earlier job.
+    const mayAmend = !isAgain && (at > 0 || isLoop(frontEnd));
     const flags = new Set<Flag>([...standingFlags, ...(isAgain ? (['again'] as const) : ownFlags)]);
     return {
       ...files,

@@ -2,14 +2,15 @@
  * A story is two to four commands of one user in one folder, with the edits and faults between them. A seed determines
  * it.
  *
- * Two builds can be compared only while a story has one outcome per build, whatever the speed of the machine. So a
- * command that is killed makes one call at a time. A free story has no kill with at-most-once, since the rows that a
- * task has claimed at that moment depend on its speed.
+ * A story should have one outcome, whatever the speed of the machine, so that its seed replays a fault. So a command
+ * that is killed makes one call at a time. A free story has no kill with at-most-once, since the rows that a task has
+ * claimed at that moment depend on its speed.
  */
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 
 export const FREE_FRONT_ENDS = ['program', 'function', 'chunks', 'map', 'backfill', 'resumable', 'loop'] as const;
-export const FRONT_END_NAMES = [...FREE_FRONT_ENDS, 'http'] as const;
+/** `client` is `PolarisClient.map`, and `loop` is the resumable `map` of TypeScript. */
+export const FRONT_END_NAMES = [...FREE_FRONT_ENDS, 'http', 'client'] as const;
 export type FrontEndName = (typeof FRONT_END_NAMES)[number];
 
 /** A row with this text fails until it is repaired. */
@@ -95,6 +96,8 @@ export interface Story {
   readonly seed: number;
   readonly frontEnd: FrontEndName;
   readonly commands: readonly Command[];
+  /** The last release plays the first command, which leaves its run unfinished. */
+  readonly beginsWithRelease?: boolean;
 }
 
 const EDITS = {
@@ -204,9 +207,9 @@ export function keyOf({ account, key }: Files): string {
   return `sk_${account}_${`k${key}`.repeat(12)}`;
 }
 
-export function describeStory({ seed, frontEnd, commands }: Story): string {
+export function describeStory({ seed, frontEnd, commands, beginsWithRelease }: Story): string {
   const style = Object.entries(commands[0]!.style).map(([part, form]) => (form === true ? part : `${part}: ${form}`));
-  return [`seed ${seed}`, frontEnd, ...style].join(', ');
+  return [`seed ${seed}`, frontEnd, ...style, ...(beginsWithRelease ? ['begun by the last release'] : [])].join(', ');
 }
 
 export function describeCommand(command: Command): string {

@@ -7,7 +7,6 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import pg from 'pg';
 import type { JobJson, RangesJson } from '../../src/protocol/api/jobs.ts';
-import type { Holder } from '../../src/run/folder/run-folder.ts';
 import { BAD, type Command, type Row, rowName } from './story.ts';
 
 export interface Call {
@@ -24,6 +23,11 @@ export interface Effects {
   readonly table?: readonly string[];
 }
 
+export interface NodeAddress {
+  readonly url: string;
+  readonly token?: string;
+}
+
 export interface Target {
   readonly url: string;
   prepare(command: Command): Promise<void>;
@@ -31,7 +35,9 @@ export interface Target {
    * Returns true once a call is held and all earlier calls are committed, so that none of them may run again. An
    * at-most-once call is recorded before it begins.
    */
-  isHolding(node: Holder): Promise<boolean>;
+  isHolding(node: NodeAddress): Promise<boolean>;
+  /** Answers the held calls and holds no more, for a job that outlives its command. */
+  release?(): void;
   effects(): Promise<Effects>;
   close(): Promise<void>;
 }
@@ -45,16 +51,23 @@ export async function startService(): Promise<Target> {
   let command: Command;
   let calls: Call[] = [];
   let heldPosition: number | null = null;
+  let heldAnswers: (() => void)[] = [];
   const server = createServer(({ url = '', headers }, response) => {
     const names = url.split('/').slice(1);
     const positions = names.map((name) => command.rows.findIndex((row) => name === rowName(row)));
     const answer = positions.some((position) => fails(command, command.rows[position])) ? 'failed' : 'done';
     const outcome = positions.some((position) => isHeld(command, position)) ? 'held' : answer;
+    const first = calls.length;
     for (const row of names) calls.push({ row, outcome });
     const account = /sk_(test|live)_/.exec(headers.authorization ?? '')?.[1] ?? 'test';
     const body = JSON.stringify({ quote: `price${command.price} account-${account}`, row: names[0] });
-    if (outcome === 'held') heldPosition = Math.min(...positions);
-    else response.writeHead(outcome === 'done' ? 200 : 422, JSON_TYPE).end(body);
+    const respond = (): void => {
+      calls.splice(first, names.length, ...names.map((row): Call => ({ row, outcome: answer })));
+      response.writeHead(answer === 'done' ? 200 : 422, JSON_TYPE).end(body);
+    };
+    if (outcome !== 'held') return respond();
+    heldPosition = Math.min(...positions);
+    heldAnswers.push(respond);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   return {
@@ -63,6 +76,11 @@ export async function startService(): Promise<Target> {
       command = next;
       calls = [];
       heldPosition = null;
+      heldAnswers = [];
+    },
+    release() {
+      command = { ...command, killPosition: null };
+      for (const respond of heldAnswers) respond();
     },
     isHolding: async (node) =>
       heldPosition !== null && (command.flags.includes('at-most-once') || (await isSettledBelow(node, heldPosition))),
@@ -121,9 +139,9 @@ function isHeld({ killPosition }: Command, position: number): boolean {
 }
 
 /** Returns true if each point below the position is done or has failed in the newest job of the node. */
-async function isSettledBelow({ url, token }: Holder, position: number): Promise<boolean> {
-  const get = async (path: string): Promise<unknown> =>
-    (await fetch(`${url}/v1/jobs${path}`, { headers: { authorization: `Bearer ${token}` } })).json();
+async function isSettledBelow({ url, token }: NodeAddress, position: number): Promise<boolean> {
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  const get = async (path: string): Promise<unknown> => (await fetch(`${url}/v1/jobs${path}`, { headers })).json();
   const [job] = ((await get('')) as { readonly jobs: readonly JobJson[] }).jobs;
   if (job === undefined) return false;
   const { done, failed } = (await get(`/${job.id}/ranges`)) as RangesJson;

@@ -1,6 +1,7 @@
 /**
  * The oracle's rules about answers and effects. Each answer must be what a plain loop gives for this start, unless the
- * last line names the difference. A refused start has no answers.
+ * user has asked to keep it, or it belongs to an unfinished run and Polaris cannot see the difference. No message excuses
+ * an answer. A refused start has no answers.
  *
  * An answer spells out the versions that it was computed from, as in `7 ok code1 data2 model1 price3 account-test`.
  */
@@ -10,12 +11,14 @@ import {
   has,
   hasAnswered,
   isAtMostOnce,
-  isNamed,
+  isRefused,
+  keepsAnswers,
   type Rule,
   rowsOf,
   type Start,
+  seesVariable,
 } from './ledger.ts';
-import { type FrontEndName, isLoop, isScript, keyOf } from './story.ts';
+import { keyOf } from './story.ts';
 
 /** The word of an answer that precedes the version of each part. */
 const WORDS = { code: 'code', data: 'data', variable: 'model', price: 'price', account: 'account-' } as const;
@@ -27,36 +30,28 @@ interface Answer {
   readonly versions: Partial<Record<Part, string>>;
 }
 
-/** What a last line must contain to name a difference. The sentence around the name is free. */
-const NAMES = {
-  // A function's proof always has `by code HASH`. That names a difference only if it lists several. Advice for
-  // the case that you `change the code` names none.
-  code: /(?<!by |change the )\bcode\b|\bby code \w+(,| and) [0-9a-f]{6}\b|\bwork\.(sh|mjs)\b|\bstatement\b/,
-  data: /\bdata\.txt\b/,
-  variable: /\bMODEL\b/,
-  key: /\b(API_TOKEN|HEADERS|Authorization|headers)\b/,
-  out: /[.'"]out\b|\b(OUT|sink|day\d+\.txt)\b/,
-} as const;
-type Difference = keyof typeof NAMES;
-
 export const VALUE_RULES = {
   'each row has its own answer'(start, _, earlier) {
     const { frontEnd, seen } = start;
     if (frontEnd === 'backfill' || seen.stdout === '') return null;
     const answers = answersOf(start);
     const printed = answers.map(({ row }) => row);
-    const expected = rowsOf(start).filter((row) => seen.exit === 0 || printed.includes(row) || hasAnswered(start, row));
+    // A client stops at its first failed row.
+    const reached = frontEnd === 'client' && seen.exit !== 0 ? rowsOf(start).slice(0, printed.length) : rowsOf(start);
+    const expected = reached.filter((row) => seen.exit === 0 || printed.includes(row) || hasAnswered(start, row));
     if (String(printed) !== String(expected)) return `the answers are for ${printed.join(' ')}`;
     const invented = answers.filter((answer) => originsOf(answer, [...earlier, start]).length === 0);
     return describeAnswers(invented, 'have an answer that no call has given');
   },
 
-  'a finished map runs again after another unread field'(start, ledger) {
-    if (start.frontEnd !== 'map' || isNamed(start) || isAtMostOnce(start) || has(start, 'amend')) return null;
-    const last = ledger.at(-1);
-    if (last?.seen.exit !== 0 || last.command.out === start.command.out) return null;
-    const replayed = answersOf(start).filter(({ row }) => last.done.includes(row) && !hasAnswered(start, row));
-    return describeAnswers(replayed, 'were replayed');
+  'a run that has ended well is over'(start, _, earlier) {
+    const replayed = answersOf(start).filter(({ row }) => !hasAnswered(start, row));
+    if (has(start, 'again')) return describeAnswers(replayed, 'were replayed');
+    if (keepsAnswers(start)) return null;
+    const old = replayed.filter(
+      (answer) => !originsOf(answer, earlier).some((origin) => isUndelivered(answer, origin, earlier)),
+    );
+    return describeAnswers(old, 'were replayed');
   },
 
   'reuse never goes back to an older answer'(start, ledger) {
@@ -73,39 +68,27 @@ export const VALUE_RULES = {
     return describeAnswers(older, 'went back');
   },
 
-  'an answer is right, or the last line names the difference'(start, _, earlier) {
-    // The database of a backfill keeps only its last statement, so a removed run takes the note of an edit with it.
-    const isRemoved = ({ command }: Start) =>
-      command.steps.some((step) => step === 'clean up' || step === 'remove all');
-    const isUnedited = earlier.at(-1)?.command.code === start.command.code;
-    const mayLackCode = start.frontEnd === 'backfill' && isUnedited && [...earlier, start].some(isRemoved);
-    const answers = answersOf(start);
-    for (const difference of Object.keys(NAMES) as readonly Difference[]) {
-      if (isMentioned(start, difference) || (difference === 'code' && mayLackCode)) continue;
-      const wrong = answers.filter((answer) =>
-        partsThatDiffer(answer, start).some((part) =>
-          differencesOf(part, start, originsOf(answer, earlier)).includes(difference),
-        ),
+  'only amend keeps an answer across a change that Polaris sees'(start, _, earlier) {
+    const starts = [...earlier, start];
+    for (const part of PARTS.filter((one) => one !== 'price' && (one !== 'variable' || seesVariable(start)))) {
+      const isAccepted = (origin: Start) =>
+        startsAfter(origin, starts).some((one) => has(one, 'amend') && one.command[part] === start.command[part]);
+      const wrong = answersOf(start).filter(
+        (answer) => partsThatDiffer(answer, start).includes(part) && !originsOf(answer, earlier).some(isAccepted),
       );
-      if (wrong.length > 0) return describeAnswers(wrong, `had another ${difference}`);
+      if (wrong.length > 0) return describeAnswers(wrong, `had another ${part}`);
     }
     return null;
   },
 
-  'the output file has each row, or the last line names it'(start) {
+  'the output file has each row'(start, _, earlier) {
     const { written } = start.seen;
-    if (written === undefined || isMentioned(start, 'out')) return null;
+    if (written === undefined) return null;
+    const isAccepted = (one: Start) =>
+      keepsAnswers(one) && !isRefused(one.seen) && one.command.out === start.command.out;
+    if ([...earlier, start].some(isAccepted)) return null;
     const missing = answersOf(start).filter(({ row }) => !written.includes(row));
     return describeAnswers(missing, 'are missing');
-  },
-
-  // A build that names everything would keep the two rules above.
-  'the last line names only what has changed'(start, _, earlier) {
-    if (answersOf(start).every(({ row }) => hasAnswered(start, row))) return null;
-    const named = (['data', 'variable', 'key', 'out'] as const).filter(
-      (part) => isMentioned(start, part) && earlier.every(({ command }) => command[part] === start.command[part]),
-    );
-    return named.length > 0 ? `${named.join(' and ')} has not changed` : null;
   },
 
   'no message has a key'(start, _, earlier) {
@@ -114,23 +97,23 @@ export const VALUE_RULES = {
   },
 } as const satisfies Record<string, Rule>;
 
-/** Returns what the last line must name if an answer has another version of this part. */
-function differencesOf(part: Part, start: Start, origins: readonly Start[]): readonly Difference[] {
-  switch (part) {
-    case 'code':
-    case 'data':
-      return [part];
-    case 'account':
-      return ['key'];
-    case 'variable':
-      // changes.md: `polaris run` sees only the variables that a command line names.
-      return isScript(start.frontEnd) || start.command.style.namesModel ? [part] : [];
-    case 'price':
-      // The same page exempts the answers of services. What Polaris has overlooked to replay one is not exempt.
-      return (['out', 'key'] as const).filter((one) =>
-        origins.every(({ command }) => command[one] !== start.command[one]),
-      );
-  }
+/**
+ * Whether the answer belongs to a run that is not over: no start has delivered it and ended well, or a later one has
+ * asked to keep it and is unfinished. A spot check ends only its own run.
+ */
+function isUndelivered({ row }: Answer, origin: Start, earlier: readonly Start[]): boolean {
+  const hasReplayed = (one: Start) => !one.command.isSpotCheck && rowsOf(one).includes(row) && !hasAnswered(one, row);
+  const delivery = [origin, ...startsAfter(origin, earlier).filter(hasReplayed)].findLast(
+    ({ seen }) => seen.exit === 0,
+  );
+  return (
+    delivery === undefined || startsAfter(delivery, earlier).some((one) => keepsAnswers(one) && one.seen.exit !== 0)
+  );
+}
+
+/** Leaves out those that were refused. */
+function startsAfter(start: Start, starts: readonly Start[]): readonly Start[] {
+  return starts.slice(starts.indexOf(start) + 1).filter(({ seen }) => !isRefused(seen));
 }
 
 /** Returns the starts whose call for the row has given this answer. */
@@ -154,16 +137,6 @@ function answersOf({ frontEnd, seen }: Start): readonly Answer[] {
     });
     return versions.length === 0 ? [] : [{ row: `${id}:${text}`, versions: Object.fromEntries(versions) }];
   });
-}
-
-function isMentioned({ frontEnd, seen }: Start, difference: Difference): boolean {
-  return NAMES[difference].test(lastLineOf(frontEnd, seen.stderr));
-}
-
-/** A notice about the whole script may follow the last line of its loop. */
-function lastLineOf(frontEnd: FrontEndName, stderr: string): string {
-  const lines = stderr.trimEnd().split('\n');
-  return lines.findLast((line) => !isLoop(frontEnd) || /\b(Verified|Mixed|Stopped): /.test(line)) ?? '';
 }
 
 function describeAnswers(answers: readonly Answer[], what: string): string | null {
