@@ -121,9 +121,12 @@ export default async (rows, context) => (await work(rows)).map((answer, i) => ({
   },
 
   // A worker has neither the files nor the variables of the script, so the data is a module, and the model a parameter.
-  client(command, url) {
-    const { code, comment, flags } = command;
-    const work = `import { get } from 'node:http';
+  client: (command, url) => (command.style.inPython ? pythonClient : javascriptClient)(command, url),
+};
+
+function javascriptClient(command: Command, url: string): Invocation {
+  const { code, comment, flags } = command;
+  const work = `import { get } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { data } from './data.mjs';
 // ${comment}
@@ -134,7 +137,7 @@ export default async ({ id, text }, { params }) => {
   return [id, text, 'code${code}', data, params.model, quote].join(' ');
 };
 `;
-    const script = `import { readFileSync } from 'node:fs';
+  const script = `import { readFileSync } from 'node:fs';
 import { PolarisClient } from 'polarisd';
 const client = new PolarisClient({ urls: [process.env.POLARIS_URL] });
 const rows = JSON.parse(readFileSync('rows.json', 'utf8'));
@@ -147,19 +150,56 @@ try {
   process.exitCode = 1;
 }
 `;
-    const options = { ...mapOptionsOf(command), ...(flags.includes('run-name') && { runName: NAME }) };
-    return {
-      files: {
-        'rows.json': JSON.stringify(command.rows),
-        'data.mjs': `export const data = 'data${command.data}';\n`,
-        'work.mjs': work,
-        'main.mjs': script,
-        'options.json': JSON.stringify(options),
-      },
-      argv: scriptOf(command, url, 'node main.mjs'),
-    };
-  },
-};
+  const options = { ...mapOptionsOf(command), ...(flags.includes('run-name') && { runName: NAME }) };
+  return {
+    files: {
+      'rows.json': JSON.stringify(command.rows),
+      'data.mjs': `export const data = 'data${command.data}';\n`,
+      'work.mjs': work,
+      'main.mjs': script,
+      'options.json': JSON.stringify(options),
+    },
+    argv: scriptOf(command, url, 'node main.mjs'),
+  };
+}
+
+function pythonClient(command: Command, url: string): Invocation {
+  const { code, comment, flags } = command;
+  const work = `import http.client, json
+from data import DATA
+# ${comment}
+def work(row, model):
+    service = http.client.HTTPConnection("${new URL(url).host}")
+    service.request("GET", "/{id}:{text}".format(**row))
+    response = service.getresponse()
+    if response.status != 200:
+        raise ValueError("bad row")
+    return "{id} {text} code${code} ".format(**row) + " ".join([DATA, model, json.load(response)["quote"]])
+`;
+  const script = `import json, os, sys
+from polarisd import PolarisClient, RowFailed
+client = PolarisClient(os.environ["POLARIS_URL"])
+with open("rows.json") as file:
+    rows = json.load(file)
+try:
+    for answer in client.map("./work.py:work", rows, params={"model": os.environ["MODEL"]}, **json.load(sys.stdin)):
+        print(answer)
+except RowFailed:
+    print("failed")
+    raise
+`;
+  const options = { ...mapOptionsOf(command), ...(flags.includes('run-name') && { run_name: NAME }), processes: 1 };
+  return {
+    files: {
+      'rows.json': JSON.stringify(command.rows),
+      'data.py': `DATA = "data${command.data}"\n`,
+      'work.py': work,
+      'main.py': script,
+      'options.json': JSON.stringify(options),
+    },
+    argv: scriptOf(command, url, 'python3 main.py'),
+  };
+}
 
 export function variablesOf(command: Command): Readonly<Record<string, string>> {
   const { variable, schedulerId, style } = command;

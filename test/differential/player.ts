@@ -74,7 +74,9 @@ export async function play(story: Story, { createDatabase, release }: Supplies):
   const archived = story.commands.filter(({ edits }) => edits.includes('older data'));
   for (const command of archived) archiveData(archiveOf(home, command), command);
   const target = story.frontEnd === 'backfill' ? await createTable(await createDatabase()) : await startService();
-  const cluster = story.frontEnd === 'client' ? await createCluster(join(home, 'cluster'), shell.env) : undefined;
+  // The node gives its workers the Python package of its own build.
+  const nodeEnv = { ...shell.env, PYTHONPATH: undefined };
+  const cluster = story.frontEnd === 'client' ? await createCluster(join(home, 'cluster'), nodeEnv) : undefined;
   try {
     await cluster?.start(firstTree);
     const observations: Observation[] = [];

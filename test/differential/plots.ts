@@ -33,6 +33,7 @@ const FREE_SHARE = 0.15;
 const REPLAY_SHARE = 0.5;
 /** The share of the stories with an unfinished first command in which the last release plays it. */
 const RELEASE_SHARE = 0.35;
+const PYTHON_SHARE = 0.5;
 
 type Chances<T extends string> = Partial<Record<T, number>>;
 
@@ -218,7 +219,9 @@ export function generateStory(seed: number): Story {
   const prng = createPrng(seed).fork();
   const story = chooseStory(seed, prng);
   const beginsWithRelease = seed >= FIRST_REPLAY_SEED && beginsUnfinished(story) && prng.chance(RELEASE_SHARE);
-  return { ...story, beginsWithRelease };
+  const inPython = story.frontEnd === 'client' && prng.chance(PYTHON_SHARE);
+  const commands = story.commands.map((one) => (inPython ? { ...one, style: { ...one.style, inPython } } : one));
+  return { ...story, commands, beginsWithRelease };
 }
 
 /** The job of a killed client runs to its end. */

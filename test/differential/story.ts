@@ -40,6 +40,8 @@ export interface Style {
   readonly dataFolder?: '..' | 'tables';
   /** The command line of a program names the variable `MODEL`. */
   readonly namesModel?: true;
+  /** The script of `client` is written in Python instead of TypeScript. */
+  readonly inPython?: true;
 }
 
 /** What the user has in the folder and around it. */
