@@ -38,7 +38,7 @@ export { mapSkip, mapStop } from './client/loop/answer-codec.ts';
 export { map, mapIterable } from './client/loop/map.ts';
 export type { LocalMapOptions, MapInput, MapIterableOptions, Mapper, ResumableOptions } from './client/loop/options.ts';
 export { RowFailedError } from './client/map/answers.ts';
-export type { MapItemsOptions, MapNotice } from './client/map/map-call.ts';
+export type { MapItemsOptions } from './client/map/map-call.ts';
 export type { NamedLimits } from './client/named-limits.ts';
 export type { Namespaces } from './client/namespaces.ts';
 export { PolarisClient } from './client/polaris-client.ts';
@@ -66,7 +66,6 @@ export type {
 export type {
   JobRequest,
   ScheduleRequest,
-  SubmitOptions,
   SubmitRequest,
   SubmitResult,
   TraceOptions,
@@ -131,6 +130,7 @@ export type { CacheJson, ClusterStatus, DiskJson, WorkerJson } from './protocol/
 export type { CodeJson, VersionRangeJson } from './protocol/api/code.ts';
 export type { DatasetJson, PlanJson } from './protocol/api/datasets.ts';
 export type { LiveEvent } from './protocol/api/events.ts';
+export type { SubmitOptions } from './protocol/api/given-options.ts';
 export type { BulkAction } from './protocol/api/job-actions.ts';
 export type { JobMapJson } from './protocol/api/job-map.ts';
 export type { JobTypeJson } from './protocol/api/job-types.ts';
@@ -157,6 +157,7 @@ export type { CompareRequest, ComparisonJson, TableComparisonJson } from './prot
 export type { AppendJson, ColumnChangeJson, StreamJson } from './protocol/api/streams.ts';
 export type { TableReading } from './protocol/api/table-reading.ts';
 export type { TokenJson } from './protocol/api/tokens.ts';
+export type { MapNotice } from './rerun/map/map-notice.ts';
 export type { BroadcastTable } from './state/model/broadcast-tables.ts';
 export type { ClusterLimits } from './state/model/cluster-limits.ts';
 export type { EarlyEnd } from './state/model/early-end.ts';

@@ -18,6 +18,7 @@ const LAYERS = [
   'leader',
   'data',
   'jobtype',
+  'rerun',
   'worker',
   'web',
   'http',
@@ -129,7 +130,7 @@ function without(all: readonly Source[], ...paths: string[]): Source[] {
   return all.filter((source) => !excepted.includes(source));
 }
 
-const pure = productAt('src/raft/core/', 'src/state/', 'src/client/rerun/planner.ts');
+const pure = productAt('src/raft/core/', 'src/state/', 'src/rerun/planner.ts');
 /** These run in the simulator. */
 const daemon = productAt(
   'src/protocol/interfaces/',
@@ -144,8 +145,6 @@ describe('layers', () => {
     const upward = product
       .flatMap(importEdges)
       .filter(([from, to]) => layerOf(from) >= 0 && layerOf(to) > layerOf(from))
-      // A node runs the planner of the client for clients in other languages.
-      .filter(([from, to]) => !(from.startsWith('src/http/maps/') && to.startsWith('src/client/map/')))
       .map(([from, to]) => `${from} imports ${to}`);
     expect(upward).toEqual([]);
   });

@@ -16,6 +16,7 @@ import type { AuditJson } from '../protocol/api/audit.ts';
 import type { CacheJson, ClusterStatus, DiskJson, DisksJson, NodeJson, WorkerJson } from '../protocol/api/cluster.ts';
 import type { DatasetJson } from '../protocol/api/datasets.ts';
 import type { LiveEvent } from '../protocol/api/events.ts';
+import type { SubmitOptions } from '../protocol/api/given-options.ts';
 import type { BulkAction } from '../protocol/api/job-actions.ts';
 import type { JobMapJson } from '../protocol/api/job-map.ts';
 import type { JobTypeJson } from '../protocol/api/job-types.ts';
@@ -58,7 +59,6 @@ import type {
   JobRequest,
   ReportOptions,
   ScheduleRequest,
-  SubmitOptions,
   SubmitRequest,
   SubmitResult,
   TraceOptions,

@@ -2,7 +2,7 @@
  * Names the changes that `--amend` has accepted for the done rows, for the last line of that command.
  */
 import { unreachable } from '../base/assert.ts';
-import type { Change } from '../client/rerun/facts.ts';
+import type { Change } from '../rerun/facts.ts';
 import type { Invocation, Start } from './model/backend.ts';
 import { fileNamesText } from './model/change-text.ts';
 

@@ -2,10 +2,10 @@
  * The steps of a run around `startJob`. A front end follows the job between `beginWork` and `finishWork`.
  */
 
-import { keepsAnswers } from '../client/rerun/planner.ts';
-import { markDelivered } from '../client/rerun/unread-result.ts';
 import type { JobJson } from '../protocol/api/jobs.ts';
 import { plainText } from '../protocol/api/message-text.ts';
+import { keepsAnswers } from '../rerun/planner.ts';
+import { markDelivered } from '../rerun/unread-result.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
 import type { Backend, Invocation, Start } from './model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText, sameCommand } from './model/change-text.ts';

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { archiveCode } from '../../src/client/code/archive-code.ts';
 import type { ArchiveOptions } from '../../src/client/code/code-source.ts';
-import { hasOtherCode } from '../../src/client/rerun/previous-job.ts';
 import { CODE_FILES_MAX, writeArchive } from '../../src/jobtype/code/archive.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
+import { hasOtherCode } from '../../src/rerun/previous-job.ts';
 import { needs } from '../support/needs.ts';
 import { named, pathsOf, project, type Tree } from './code-project.ts';
 

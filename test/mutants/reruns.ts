@@ -3,7 +3,7 @@
  */
 import { type Mutant, test } from './mutant.ts';
 
-const FILE = 'src/client/rerun/planner.ts';
+const FILE = 'src/rerun/planner.ts';
 const TABLE = test('test/client/rerun/planner.test.ts', 'the planner decides each case as the table says');
 const FIRST_ROW = 100;
 

@@ -21,21 +21,19 @@ const RULES: readonly Omit<Mutant, 'row'>[] = [
   {
     name: 'a spot check hides an unfinished job',
     why: REPEATS,
-    edits: [
-      { file: 'src/client/rerun/set-aside.ts', find: 'hasSuccessor && areSpotChecks(later, job)', replace: 'false' },
-    ],
+    edits: [{ file: 'src/rerun/set-aside.ts', find: 'hasSuccessor && areSpotChecks(later, job)', replace: 'false' }],
     catchers: [REPAIR],
   },
   {
     name: 'a repair drops the options of its job',
     why: 'A program that hangs is never stopped.',
-    edits: [{ file: 'src/client/rerun/kept-options.ts', find: '...job.options, ', replace: '' }],
+    edits: [{ file: 'src/rerun/kept-options.ts', find: '...job.options, ', replace: '' }],
     catchers: [REPAIR],
   },
   {
     name: 'reuse only continues an interrupted job',
     why: REPEATS,
-    edits: [{ file: 'src/client/rerun/set-aside.ts', find: 'job.id === previousOf(found)', replace: 'false' }],
+    edits: [{ file: 'src/rerun/set-aside.ts', find: 'job.id === previousOf(found)', replace: 'false' }],
     catchers: [builtTest(RUNS, '--reuse takes the rows of the job before an interrupted one')],
   },
   {
@@ -73,7 +71,7 @@ const RULES: readonly Omit<Mutant, 'row'>[] = [
   {
     name: 'the age of answers is never named',
     why: STALE,
-    edits: [{ file: 'src/client/rerun/answer-age.ts', find: 'ageMs >= OLD_ANSWERS_MS', replace: 'false' }],
+    edits: [{ file: 'src/rerun/answer-age.ts', find: 'ageMs >= OLD_ANSWERS_MS', replace: 'false' }],
     catchers: [
       test(
         'test/client/rerun/answer-age.test.ts',
@@ -84,21 +82,19 @@ const RULES: readonly Omit<Mutant, 'row'>[] = [
   {
     name: 'reuse takes other answers for equal ones',
     why: STALE,
-    edits: [
-      { file: 'src/client/rerun/newer-answers.ts', find: 'newer === (await digest(reused, rows))', replace: 'true' },
-    ],
+    edits: [{ file: 'src/rerun/newer-answers.ts', find: 'newer === (await digest(reused, rows))', replace: 'true' }],
     catchers: [CHAIN],
   },
   {
     name: 'reuse overlooks the answers of the job that was interrupted first',
     why: STALE,
-    edits: [{ file: 'src/client/rerun/set-aside.ts', find: 'isBetween(job)', replace: 'false' }],
+    edits: [{ file: 'src/rerun/set-aside.ts', find: 'isBetween(job)', replace: 'false' }],
     catchers: [CHAIN],
   },
   {
     name: 'reuse runs rows again although their answers are equal',
     why: REPEATS,
-    edits: [{ file: 'src/client/rerun/newer-answers.ts', find: 'newer !== undefined', replace: 'false' }],
+    edits: [{ file: 'src/rerun/newer-answers.ts', find: 'newer !== undefined', replace: 'false' }],
     catchers: [CHAIN],
   },
   {

@@ -47,5 +47,5 @@ test('a repair of a job without that declaration runs all rows, and does not cla
   const { run, outbox } = project(MAIL.replace(/static each.*/, ''));
   await run('ada\nbad\n');
   expect((await run('ada\nbob\n')).stderr).toContain('none ran again within this job');
-  expect(readFileSync(outbox, 'utf8')).toBe('ada ada bob ');
+  expect(readFileSync(outbox, 'utf8').trim().split(' ').sort()).toEqual(['ada', 'ada', 'bob']);
 });

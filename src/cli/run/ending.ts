@@ -3,12 +3,12 @@
  */
 
 import { ERRORS } from '../../base/errors.ts';
-import { answerAgeText } from '../../client/rerun/answer-age.ts';
-import { markDelivered } from '../../client/rerun/unread-result.ts';
 import { avoidedWorkerText } from '../../protocol/api/avoided-workers.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { isProven } from '../../protocol/api/proven.ts';
+import { answerAgeText } from '../../rerun/answer-age.ts';
+import { markDelivered } from '../../rerun/unread-result.ts';
 import { lostFilesAdvice, lostFilesText } from '../../run/durability/lost-files.ts';
 import { keptChangesNotes } from '../../run/kept-changes.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';

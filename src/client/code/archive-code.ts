@@ -6,6 +6,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { type Archive, writeArchive } from '../../jobtype/code/archive.ts';
+import { fingerprintOf, type SyntaxDigests } from '../../jobtype/code/fingerprint.ts';
 import { IN_PLACE_ENTRY } from '../../jobtype/code/in-place.ts';
 import {
   badCode,
@@ -20,7 +21,6 @@ import { BUNDLE, bundleFiles } from './bundle.ts';
 import { bundleInPlace } from './bundle-in-place.ts';
 import { type ArchiveOptions, type CodeSource, SCRIPT_ARGUMENT, scriptEntry } from './code-source.ts';
 import { FileList } from './file-list.ts';
-import { fingerprintOf, type SyntaxDigests } from './fingerprint.ts';
 import { isWithin } from './paths.ts';
 import { checkPython, PYTHON_FILES, pythonRoot } from './python-files.ts';
 import { SendRules } from './send-rules.ts';

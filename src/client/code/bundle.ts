@@ -20,10 +20,10 @@ import {
   loadCompiler,
   OUTPUT,
 } from '../../jobtype/code/compiler.ts';
+import { digestOf, type SyntaxDigests } from '../../jobtype/code/fingerprint.ts';
 import { badCode, type CodeFile } from '../../jobtype/code/manifest.ts';
 import { BundlePlugin } from './bundle-plugin.ts';
 import type { FileList } from './file-list.ts';
-import { digestOf, type SyntaxDigests } from './fingerprint.ts';
 import { namedFiles, PLACE_NAMES, placeHelpers } from './module-places.ts';
 import { Packages } from './packages.ts';
 import { commonFolder, isWithin } from './paths.ts';

@@ -6,10 +6,10 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { PACKAGE_DIR } from '../../base/system/package.ts';
 import { MIB } from '../../base/units.ts';
+import type { SyntaxDigests } from '../../jobtype/code/fingerprint.ts';
 import { pythonWords } from '../../worker/jobhost/function/python-command.ts';
 import type { ArchiveOptions } from './code-source.ts';
 import type { Selection } from './file-list.ts';
-import type { SyntaxDigests } from './fingerprint.ts';
 import { findUpward } from './paths.ts';
 
 /** Timeout of the check, enough to parse thousands of files. After a timeout, errors surface on the workers. */

@@ -12,8 +12,8 @@ import { CLIENT_RETRY_MS_MAX } from '../../base/limits.ts';
 import { abridged } from '../../base/text/cut-text.ts';
 import { decodeValue } from '../../jobtype/code/map-values.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { markDelivered } from '../../rerun/unread-result.ts';
 import { isUnverified } from '../../state/model/success.ts';
-import { markDelivered } from '../rerun/unread-result.ts';
 import type { MapClient } from './map-call.ts';
 
 /** Maximum characters of an item in an error message, so that it fits on one line. */

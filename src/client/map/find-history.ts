@@ -8,10 +8,11 @@ import { derivedId } from '../../base/ids/derived-id.ts';
 import { keysOfMap } from '../../protocol/api/deletion-marks.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import { wasDeleted, wasLatestDeleted } from '../../rerun/deleted-job.ts';
+import { type FoundJob, JOBS_SEEN, type MapHistory } from '../../rerun/map/map-history.ts';
+import { hasOtherCode } from '../../rerun/previous-job.ts';
 import type { Labels } from '../../state/model/annotations.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
-import { wasDeleted, wasLatestDeleted } from '../rerun/deleted-job.ts';
-import { hasOtherCode } from '../rerun/previous-job.ts';
 import {
   callLabel,
   deliveryOf,
@@ -22,7 +23,6 @@ import {
   type MapClient,
   workLabel,
 } from './map-call.ts';
-import { type FoundJob, JOBS_SEEN, type MapHistory } from './map-history.ts';
 
 export async function unnamedHistory(client: MapClient, call: MapCall): Promise<MapHistory> {
   const itemsKey = itemsLabel(call).map;

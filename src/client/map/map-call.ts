@@ -11,14 +11,16 @@ import type { Json } from '../../base/types.ts';
 import type { Match } from '../../jobtype/calls/answer-matching.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
 import { digestedText } from '../../jobtype/code/map-values.ts';
+import type { SubmitOptions } from '../../protocol/api/given-options.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { FailuresJson, JobJson, RangeJson } from '../../protocol/api/jobs.ts';
 import type { CompareRequest, ComparisonJson } from '../../protocol/api/reuse.ts';
+import type { MapNotice } from '../../rerun/map/map-notice.ts';
 import type { Labels } from '../../state/model/annotations.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { Controls, Settings } from '../../state/model/job-types.ts';
 import type { CodeOptions } from '../code/code-source.ts';
-import type { SubmitOptions, SubmitRequest, WithCode } from '../submit/submit-options.ts';
+import type { SubmitRequest, WithCode } from '../submit/submit-options.ts';
 
 /** Maximum job ids that a call tries. An id is used up by each other namespace that made the same call. */
 export const MAP_IDS_MAX = 1_000;
@@ -56,22 +58,6 @@ export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
   readonly onNotice?: (notice: MapNotice) => void;
   /** Aborts the call, which rejects with the signal's reason. The job continues. */
   readonly signal?: AbortSignal;
-}
-
-export interface MapNotice {
-  /**
-   * What happens to the previous job:
-   * - `started-over`: its answers are dropped.
-   * - `amended`: its answers are kept despite a change.
-   * - `options-kept`: it cannot take some of the new options.
-   * - `old-answers`: its answers are kept, and it began at least an hour ago.
-   * - `stored`: nothing runs.
-   * - `other-items`: all items run, and the previous call is not known to have done any.
-   */
-  readonly kind: 'started-over' | 'amended' | 'options-kept' | 'old-answers' | 'stored' | 'other-items';
-  /** The id of the previous job. */
-  readonly job: string;
-  readonly text: string;
 }
 
 export interface MapCall {

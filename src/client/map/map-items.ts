@@ -6,11 +6,12 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import { badCode } from '../../jobtype/code/manifest.ts';
 import { encodeValue } from '../../jobtype/code/map-values.ts';
 import { checkRunName } from '../../protocol/api/named-run.ts';
+import type { MapNotice } from '../../rerun/map/map-notice.ts';
 import { archiveFor } from '../code/code-sender.ts';
 import type { CodeSource } from '../code/code-source.ts';
 import { checkExact } from '../submit/exact-metadata.ts';
 import { answersOf } from './answers.ts';
-import type { MapClient, MapItemsOptions, MapNotice } from './map-call.ts';
+import type { MapClient, MapItemsOptions } from './map-call.ts';
 import { startJob } from './start-job.ts';
 
 export type Items = Iterable<unknown> | AsyncIterable<unknown>;

@@ -3,7 +3,7 @@
  */
 import { type Fields, fieldDifferences, isReordering } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import type { Change } from '../rerun/facts.ts';
+import type { Change } from '../../rerun/facts.ts';
 
 export function orderChanges(job: JobJson, metadata: Fields): Change[] {
   const names = fieldDifferences(job.name, job.metadata, metadata, job.keepsKeyOrder)

@@ -9,20 +9,22 @@ import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { hasCode, unless } from '../../base/failures/expected-errors.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
+import { fingerprintLabel } from '../../jobtype/code/fingerprint.ts';
+import type { SubmitOptions } from '../../protocol/api/given-options.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
+import { SPELLINGS } from '../../rerun/map/decision-text.ts';
+import { ADOPTER_LABEL, type MapComparer, type MapHistory, PREVIOUS_LABEL } from '../../rerun/map/map-history.ts';
+import { planMap } from '../../rerun/map/plan-map.ts';
+import { underName, withNewestJob } from '../../rerun/named-run.ts';
+import { hasOtherCode, jobAfter, needsWork } from '../../rerun/previous-job.ts';
+import { applySettings, isAccepted } from '../../rerun/settings.ts';
+import { UNREAD } from '../../rerun/unread-result.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { CONTROLS } from '../../state/model/job-types.ts';
 import { hasCause } from '../../state/model/reasons.ts';
 import { readWorkerLabels } from '../../state/model/worker-labels.ts';
-import { fingerprintLabel } from '../code/fingerprint.ts';
-import { underName, withNewestJob } from '../rerun/named-run.ts';
-import { hasOtherCode, jobAfter, needsWork } from '../rerun/previous-job.ts';
-import { applySettings, isAccepted } from '../rerun/settings.ts';
-import { UNREAD } from '../rerun/unread-result.ts';
-import type { SubmitOptions } from '../submit/submit-options.ts';
-import { SPELLINGS } from './decision-text.ts';
 import { namedHistory, unnamedHistory } from './find-history.ts';
 import {
   callLabel,
@@ -36,9 +38,7 @@ import {
   type MapRequest,
   workLabel,
 } from './map-call.ts';
-import { ADOPTER_LABEL, type MapComparer, type MapHistory, PREVIOUS_LABEL } from './map-history.ts';
 import { orderChanges } from './order-changes.ts';
-import { planMap } from './plan-map.ts';
 
 /** The job keeps its rows, so the dataset only has to outlast the submit. */
 const ITEMS_TTL_MS = 3_600_000;

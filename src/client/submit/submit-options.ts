@@ -4,15 +4,9 @@
 
 import type { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
+import type { SubmitOptions } from '../../protocol/api/given-options.ts';
 import type { NamedRequest } from '../../protocol/api/jobs.ts';
-import type { JobOptions } from '../../state/model/job-types.ts';
 import type { CodeOptions } from '../code/code-source.ts';
-
-/** Widens literal types, since TypeScript infers `string` in a variable such as `{ delivery: 'at-most-once' }`. */
-type Widened<T> = T extends string ? string : T extends object ? { readonly [key: string]: Json } | T : T;
-
-/** Options of a job that is submitted; those that are left out keep their defaults. */
-export type SubmitOptions = { readonly [Name in keyof JobOptions]?: JobOptions[Name] | Widened<JobOptions[Name]> };
 
 /** A job over an explicit range. */
 export interface JobRequest {

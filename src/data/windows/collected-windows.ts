@@ -22,6 +22,7 @@ import {
 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import type { DroppedRows } from '../../base/tables/dropped-rows.ts';
+import { WINDOW_BYTES_COLUMN } from '../../base/tables/window-column.ts';
 import { cutBatch } from '../arrow/batch-cutter.ts';
 import { emptyBatch } from '../arrow/column-builder.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
@@ -35,8 +36,10 @@ import type { WindowsSpec } from './window-spec.ts';
 import { createPartialWindows, createWindows, restoreWindows, type Windows } from './windows.ts';
 
 const PART = 'polaris_part';
-const BYTES = 'polaris_bytes';
-const PARTS_SCHEMA = new Schema([new Field(PART, new Utf8(), true), new Field(BYTES, new Binary(), true)]);
+const PARTS_SCHEMA = new Schema([
+  new Field(PART, new Utf8(), true),
+  new Field(WINDOW_BYTES_COLUMN, new Binary(), true),
+]);
 
 /** Names in saved states; they cannot change. */
 type Part = 'columns' | 'partial' | 'whole' | 'open' | 'told' | 'aside' | 'untyped';
@@ -232,7 +235,7 @@ function encodeParts(parts: readonly (readonly [Part, RecordBatch])[]): RecordBa
 
 /** Null for a batch that is not encoded. */
 function decodeParts(batch: RecordBatch): [Part, RecordBatch][] | null {
-  const [names, bytes] = [batch.getChild(PART), batch.getChild(BYTES)];
+  const [names, bytes] = [batch.getChild(PART), batch.getChild(WINDOW_BYTES_COLUMN)];
   if (names === null || bytes === null || batch.schema.fields.length !== 2) return null;
   return Array.from({ length: batch.numRows }, (_, row) => {
     const reader = RecordBatchReader.from(bytes.get(row) as Uint8Array).open();

@@ -7,10 +7,10 @@
  * Invariant: the response depends on the request and the clock alone. So any node can answer, and reveals nothing.
  */
 import { z } from 'zod';
-import { SPELLINGS } from '../../client/map/decision-text.ts';
-import { JOBS_SEEN, type MapComparer, type MapHistory } from '../../client/map/map-history.ts';
-import { type MapPlan, planMap } from '../../client/map/plan-map.ts';
 import type { RangeJson } from '../../protocol/api/jobs.ts';
+import { SPELLINGS } from '../../rerun/map/decision-text.ts';
+import { JOBS_SEEN, type MapComparer, type MapHistory } from '../../rerun/map/map-history.ts';
+import { type MapPlan, planMap } from '../../rerun/map/plan-map.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';
 import { positionsSchema } from '../request/request-schema.ts';

@@ -40,7 +40,7 @@ export interface Archive extends Code {
   /** SHA-256 of `bytes`, as 64 lower-case hex digits. */
   readonly version: string;
   /**
-   * A digest that ignores comments (client/code/fingerprint.ts). Only the client that has archived the code knows it.
+   * A digest that ignores comments (jobtype/code/fingerprint.ts). Only the client that has archived the code knows it.
    */
   readonly fingerprint?: string;
   /**

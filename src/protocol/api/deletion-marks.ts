@@ -17,7 +17,7 @@ import { runKey } from './run-key.ts';
 
 /** This label holds the run key of a job whose id is not that key. */
 export const RUN_LABEL = 'polaris-run';
-/** A job has this label until its command has delivered the result (client/rerun/unread-result.ts). */
+/** A job has this label until its command has delivered the result (rerun/unread-result.ts). */
 export const UNREAD_LABEL = 'polaris-unread';
 /** This label holds the key of the last command that continued a job of another run. */
 export const ADOPTED_LABEL = 'polaris-continued-by';

@@ -4,11 +4,11 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
-import { wasDeleted } from '../../client/rerun/deleted-job.ts';
-import { needsWork } from '../../client/rerun/previous-job.ts';
 import type { Settings } from '../../node/config.ts';
 import { ADOPTED_LABEL, RUN_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { isInputName } from '../../protocol/api/input-files.ts';
+import { wasDeleted } from '../../rerun/deleted-job.ts';
+import { needsWork } from '../../rerun/previous-job.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { Backend, Engine, KnownRuns } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';

@@ -5,8 +5,6 @@
 import { randomInt } from 'node:crypto';
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
-import { nothingRan } from '../../client/rerun/driver.ts';
-import { newestFirst } from '../../client/rerun/previous-job.ts';
 import {
   type FenceAnswer,
   fieldsHash,
@@ -19,6 +17,8 @@ import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
+import { nothingRan } from '../../rerun/driver.ts';
+import { newestFirst } from '../../rerun/previous-job.ts';
 import { NOTHING_TO_AMEND } from '../model/amendments.ts';
 import type { Invocation, Start } from '../model/backend.ts';
 import type { Submission } from '../model/submission.ts';

@@ -5,11 +5,11 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
-import { newestFirst } from '../../client/rerun/previous-job.ts';
 import { runMarkOf } from '../../protocol/api/backfill-run.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { doneText } from '../../protocol/api/message-text.ts';
+import { newestFirst } from '../../rerun/previous-job.ts';
 
 /** Scheme, hosts, database and parameters. Not `URL`: a database may have several hosts, or none. */
 const DATABASE_URL = /^([\w+]+):\/\/(?:[^/?]*@)?([^/?]*)\/?([^?]*)\??(.*)$/s;

@@ -11,7 +11,6 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { nothingRan } from '../../client/rerun/driver.ts';
 import {
   type Acceptance,
   type DatabaseMark,
@@ -22,6 +21,7 @@ import {
 } from '../../protocol/api/backfill-run.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import { nothingRan } from '../../rerun/driver.ts';
 import { sinkProblem } from '../../state/model/sink-problem.ts';
 
 type Choice =

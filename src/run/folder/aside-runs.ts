@@ -3,9 +3,9 @@
  */
 
 import { orNull } from '../../base/failures/or-null.ts';
-import { areSpotChecks } from '../../client/rerun/set-aside.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
+import { areSpotChecks } from '../../rerun/set-aside.ts';
 import type { RunFolder } from './run-folder.ts';
 
 /** Returns the ids for each command, the newest first. Runs that are open or cannot be read are left out. */

@@ -1,13 +1,13 @@
 /**
- * Asks the planner (src/client/rerun/planner.ts) what a call of a loop does with an earlier one. The other files of this
+ * Asks the planner (src/rerun/planner.ts) what a call of a loop does with an earlier one. The other files of this
  * folder only find that call and its changes.
  *
  * A script that has ended well leaves no record, so no earlier call is over.
  */
 import { assert, must } from '../../base/assert.ts';
 import type { OpenCall } from '../../client/loop/protocol.ts';
-import type { ChangeKind, Facts, PreviousJob } from '../../client/rerun/facts.ts';
-import { conflictOf, plan } from '../../client/rerun/planner.ts';
+import type { ChangeKind, Facts, PreviousJob } from '../../rerun/facts.ts';
+import { conflictOf, plan } from '../../rerun/planner.ts';
 import type { CallRecord } from './call-store.ts';
 import type { Journal } from './journal/journal.ts';
 import { adviceFor, changeOf, rowsText } from './loop-notices.ts';

@@ -3,8 +3,8 @@
  */
 
 import type { Point, Range } from '../../base/types.ts';
-import type { Change } from '../../client/rerun/facts.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { Change } from '../../rerun/facts.ts';
 import type { JobTraits } from '../../state/model/job-traits.ts';
 import type { LostFiles } from '../durability/lost-files.ts';
 import type { RunClient, RunHost } from './host.ts';

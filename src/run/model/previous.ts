@@ -5,10 +5,10 @@
 
 import { hash } from 'node:crypto';
 import { relative } from 'node:path';
-import type { Repetition } from '../../client/rerun/facts.ts';
-import type { KnownJob } from '../../client/rerun/previous-job.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
+import type { Repetition } from '../../rerun/facts.ts';
+import type { KnownJob } from '../../rerun/previous-job.ts';
 import { LABEL_VALUE_LENGTH_MAX, type Labels } from '../../state/model/annotations.ts';
 
 export { INPUT_LABEL } from '../../protocol/api/point-names.ts';

@@ -2,9 +2,9 @@
  * Work: what a run asks for, with its input read to the end, since the input is part of its identity.
  */
 
-import type { CodeIdentity } from '../../client/code/fingerprint.ts';
-import type { Facts } from '../../client/rerun/facts.ts';
+import type { CodeIdentity } from '../../jobtype/code/fingerprint.ts';
 import type { RunMark } from '../../protocol/api/backfill-run.ts';
+import type { Facts } from '../../rerun/facts.ts';
 import type { RunClient } from './host.ts';
 import type { Input, RowFiles } from './input.ts';
 import type { RunJob } from './previous.ts';

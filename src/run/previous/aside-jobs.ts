@@ -1,9 +1,10 @@
 /**
  * Gathers the facts about a command that returns to its rows after it has had others, as after a spot check on one row.
  */
-import { ASIDE_JOBS_MAX, areSpotChecks, beforeInterrupted, unfinishedAside } from '../../client/rerun/set-aside.ts';
+
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isActive, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
+import { ASIDE_JOBS_MAX, areSpotChecks, beforeInterrupted, unfinishedAside } from '../../rerun/set-aside.ts';
 import type { Backend } from '../model/backend.ts';
 import { doneBefore, FOLLOWS_LABEL, type RunJob, type StoredJob } from '../model/previous.ts';
 import type { Work } from '../model/work.ts';

@@ -5,10 +5,10 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
-import { nothingRan } from '../../client/rerun/driver.ts';
-import type { Change, Facts } from '../../client/rerun/facts.ts';
-import { keepsAnswers, plan } from '../../client/rerun/planner.ts';
 import { plannedRowsName } from '../../protocol/api/input-files.ts';
+import { nothingRan } from '../../rerun/driver.ts';
+import type { Change, Facts } from '../../rerun/facts.ts';
+import { keepsAnswers, plan } from '../../rerun/planner.ts';
 import type { Invocation } from '../model/backend.ts';
 import type { RunJob } from '../model/previous.ts';
 import { changedVariables } from '../versions/variables.ts';

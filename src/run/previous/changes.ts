@@ -4,9 +4,7 @@
 
 import { readFileSync, statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
-import { hasFingerprint } from '../../client/code/fingerprint.ts';
-import type { Change, ChangeKind } from '../../client/rerun/facts.ts';
-import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
+import { hasFingerprint } from '../../jobtype/code/fingerprint.ts';
 import type { CodeFile } from '../../jobtype/code/manifest.ts';
 import { FINGERPRINT_LABEL } from '../../protocol/api/deletion-marks.ts';
 import {
@@ -17,6 +15,8 @@ import {
 } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
+import type { Change, ChangeKind } from '../../rerun/facts.ts';
+import { hasOtherCode, knownJob } from '../../rerun/previous-job.ts';
 import { quotesRefusedToken } from '../../state/model/reasons.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent, reorderedFields } from '../model/amendments.ts';

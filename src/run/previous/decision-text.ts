@@ -4,15 +4,15 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { nothingRan } from '../../client/rerun/driver.ts';
-import type { Change, Changed, Facts, Refusal, Repetition, Reuse, StartOver } from '../../client/rerun/facts.ts';
-import { changesCodeAndTables, conflictOf } from '../../client/rerun/planner.ts';
 import { shortVersion } from '../../protocol/api/code.ts';
 import { partOf } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { doneText, plainText, pointsOf } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
 import { isUnfinished } from '../../protocol/api/reuse.ts';
+import { nothingRan } from '../../rerun/driver.ts';
+import type { Change, Changed, Facts, Refusal, Repetition, Reuse, StartOver } from '../../rerun/facts.ts';
+import { changesCodeAndTables, conflictOf } from '../../rerun/planner.ts';
 import { tableOf } from '../backfill/backfills.ts';
 import { differencesOf, NOTHING_TO_AMEND, namesOf, needsConsent, requestedChanges } from '../model/amendments.ts';
 import { AMEND_OR_AGAIN, changedFilesText } from '../model/change-text.ts';

@@ -3,12 +3,12 @@
  * belongs to.
  */
 
-import type { Facts } from '../../client/rerun/facts.ts';
-import { keepsAnswers, mayRestart, plan } from '../../client/rerun/planner.ts';
-import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
-import { isOver } from '../../client/rerun/unread-result.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects, isContinuable } from '../../protocol/api/reuse.ts';
+import type { Facts } from '../../rerun/facts.ts';
+import { keepsAnswers, mayRestart, plan } from '../../rerun/planner.ts';
+import { hasOtherCode, knownJob } from '../../rerun/previous-job.ts';
+import { isOver } from '../../rerun/unread-result.ts';
 import { mayBeUnchanged } from '../backfill/backfills.ts';
 import { isAmendable, namesOf } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';

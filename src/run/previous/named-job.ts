@@ -4,11 +4,11 @@
  */
 
 import { derivedId } from '../../base/ids/derived-id.ts';
-import type { Change, ChangeKind, Facts } from '../../client/rerun/facts.ts';
-import { namedFacts, underName } from '../../client/rerun/named-run.ts';
-import { needsWork } from '../../client/rerun/previous-job.ts';
 import type { FieldDifference } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { Change, ChangeKind, Facts } from '../../rerun/facts.ts';
+import { namedFacts, underName } from '../../rerun/named-run.ts';
+import { needsWork } from '../../rerun/previous-job.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';

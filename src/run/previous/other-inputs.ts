@@ -3,9 +3,9 @@
  * are frozen.
  */
 
-import { newestFirst } from '../../client/rerun/previous-job.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects, isActive, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
+import { newestFirst } from '../../rerun/previous-job.ts';
 import { differencesOf, isAmendable, needsConsent } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
 import { keyOfJob } from '../model/identity.ts';

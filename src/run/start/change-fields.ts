@@ -5,11 +5,11 @@
 import { PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/failures/expected-errors.ts';
 import { hasMaskedPassword } from '../../base/text/passwords.ts';
-import { nothingRan } from '../../client/rerun/driver.ts';
 import { type FieldDifference, judgesAnswers } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
+import { nothingRan } from '../../rerun/driver.ts';
 import {
   differencesOf,
   fieldsToSet,

@@ -4,14 +4,14 @@
  */
 
 import { availableCores } from '../../base/system/available-cores.ts';
-import { nothingRan } from '../../client/rerun/driver.ts';
-import { hasOtherCode } from '../../client/rerun/previous-job.ts';
-import { applySettings, isAccepted } from '../../client/rerun/settings.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
 import { renderSettings } from '../../protocol/api/settings-text.ts';
+import { nothingRan } from '../../rerun/driver.ts';
+import { hasOtherCode } from '../../rerun/previous-job.ts';
+import { applySettings, isAccepted } from '../../rerun/settings.ts';
 import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/avoided-workers.ts';
 import { isPausedFor } from '../../state/model/reasons.ts';
 import type { Invocation, Start } from '../model/backend.ts';

@@ -4,12 +4,12 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { deletionMarks, wasLatestDeleted } from '../../client/rerun/deleted-job.ts';
-import type { Facts } from '../../client/rerun/facts.ts';
-import { keepsAnswers } from '../../client/rerun/planner.ts';
-import { newestFirst } from '../../client/rerun/previous-job.ts';
 import { seriesOfAnyInput, seriesOfRun } from '../../protocol/api/deletion-marks.ts';
 import { hasEffects } from '../../protocol/api/reuse.ts';
+import { deletionMarks, wasLatestDeleted } from '../../rerun/deleted-job.ts';
+import type { Facts } from '../../rerun/facts.ts';
+import { keepsAnswers } from '../../rerun/planner.ts';
+import { newestFirst } from '../../rerun/previous-job.ts';
 import type { BackfillStatus } from '../backfill/backfill-start.ts';
 import type { Invocation } from '../model/backend.ts';
 import type { RunJob } from '../model/previous.ts';

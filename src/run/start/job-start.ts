@@ -12,16 +12,16 @@
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import { derivedId } from '../../base/ids/derived-id.ts';
-import { drive } from '../../client/rerun/driver.ts';
-import type { Facts, Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
-import { withNewestJob } from '../../client/rerun/named-run.ts';
-import { isWanted, keepsAnswers, plan } from '../../client/rerun/planner.ts';
-import { jobAfter, needsWork } from '../../client/rerun/previous-job.ts';
 import { defaultOptions } from '../../protocol/api/default-options.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { doneText } from '../../protocol/api/message-text.ts';
 import { withMissingData } from '../../protocol/api/restored-jobs.ts';
 import { isEarlierProgress } from '../../protocol/api/sink-text.ts';
+import { drive } from '../../rerun/driver.ts';
+import type { Facts, Keep, Reuse, StartOver } from '../../rerun/facts.ts';
+import { withNewestJob } from '../../rerun/named-run.ts';
+import { isWanted, keepsAnswers, plan } from '../../rerun/planner.ts';
+import { jobAfter, needsWork } from '../../rerun/previous-job.ts';
 import { commandMarkOf } from '../backfill/ask-database.ts';
 import {
   type BackfillStatus,

@@ -4,15 +4,15 @@
 
 import { unless } from '../../base/failures/expected-errors.ts';
 import { headOf } from '../../base/text/cut-text.ts';
-import { fingerprintLabel } from '../../client/code/fingerprint.ts';
-import { ANSWERS_SINCE_LABEL, answersSince } from '../../client/rerun/answer-age.ts';
-import type { Reuse, StartOver } from '../../client/rerun/facts.ts';
-import { UNREAD } from '../../client/rerun/unread-result.ts';
+import { fingerprintLabel } from '../../jobtype/code/fingerprint.ts';
 import { FINGERPRINT_LABEL, UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
 import { fieldDifferences, resizesChunks } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { isUnfinished } from '../../protocol/api/reuse.ts';
+import { ANSWERS_SINCE_LABEL, answersSince } from '../../rerun/answer-age.ts';
+import type { Reuse, StartOver } from '../../rerun/facts.ts';
+import { UNREAD } from '../../rerun/unread-result.ts';
 import { LABEL_VALUE_LENGTH_MAX, LABELS_MAX, type Labels } from '../../state/model/annotations.ts';
 import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/avoided-workers.ts';
 import { differencesOf, namesOf, needsConsent } from '../model/amendments.ts';

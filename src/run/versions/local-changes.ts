@@ -2,7 +2,7 @@
  * Finds what has changed on this machine for the done rows of a local job: its sources, its scratch folders, and the
  * files that its answers name.
  */
-import type { Change } from '../../client/rerun/facts.ts';
+import type { Change } from '../../rerun/facts.ts';
 import type { Start } from '../model/backend.ts';
 import type { RunJob } from '../model/previous.ts';
 import { overwrittenAnswerFiles } from './answer-files.ts';

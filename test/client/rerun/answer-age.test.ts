@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ANSWERS_SINCE_LABEL, answerAgeText } from '../../../src/client/rerun/answer-age.ts';
+import { ANSWERS_SINCE_LABEL, answerAgeText } from '../../../src/rerun/answer-age.ts';
 import { jobOf } from '../../cli/fake-io.ts';
 
 test('the age of answers is named from one hour on, and survives a repair', () => {

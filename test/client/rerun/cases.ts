@@ -4,7 +4,7 @@
  * An outcome is the action, the reason, the id of the job that the reason names unless that is `a`, and the rows that
  * are repeated.
  */
-import type { ChangeKind, Comparison, Decision, Facts, PreviousJob } from '../../../src/client/rerun/facts.ts';
+import type { ChangeKind, Comparison, Decision, Facts, PreviousJob } from '../../../src/rerun/facts.ts';
 
 type Part = Partial<PreviousJob>;
 type Row = readonly [title: string, facts: Partial<Facts>, outcome: string];

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Facts } from '../../../src/client/rerun/facts.ts';
-import { plan } from '../../../src/client/rerun/planner.ts';
+import type { Facts } from '../../../src/rerun/facts.ts';
+import { plan } from '../../../src/rerun/planner.ts';
 import { CASES, outcomeOf } from './cases.ts';
 
 const isOver = ({ own, otherRows }: Facts): boolean => own?.isOver === true || otherRows[0]?.isOver === true;

@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { PolarisError } from '../../../src/base/errors.ts';
-import { applySettings } from '../../../src/client/rerun/settings.ts';
 import type { JobJson } from '../../../src/protocol/api/jobs.ts';
+import { applySettings } from '../../../src/rerun/settings.ts';
 import { fillOptions } from '../../../src/state/model/options.ts';
 
 const JOB = { id: 'a', options: fillOptions({}) } as JobJson;

@@ -85,7 +85,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'GET /v1/jobs/:id/logs': object('read'),
   'GET /v1/jobs/:id/answers': object('read'),
   'GET /v1/jobs/:id/rows': object('read'),
-  'GET /v1/jobs/:id/result': object('read'),
+  'GET /v1/jobs/:id/result': object('read', { query: 'partial' }),
   'GET /v1/jobs/:id/result/info': object('read'),
   'GET /v1/jobs/:id/result/page': object('read'),
   'GET /v1/jobs/:id/partitions': object('read', { isKeyed: true }),

@@ -100,6 +100,7 @@ test('the end of a job is reported with its numbers and a key, and removed after
   expect(request?.headers).toEqual({ 'content-type': 'application/json', 'idempotency-key': `${jobId(1)}/1` });
   expect(JSON.parse(request?.body ?? '')).toEqual({
     job: jobId(1),
+    succeeded: true,
     name: 'mail',
     title: null,
     labels: {},

@@ -133,7 +133,7 @@ test('a run warns of an installed Master whose collect is a field, and once of r
   const { stderr } = await run(source, 'orders', '--jobs', 'jobs');
   expect(stderr).toMatch(/^polaris: warning: orders\/index.js:2: its class Sum has collect as/m);
   expect(stderr.match(/^warning: work\(\) returned rows/gm)).toHaveLength(1);
-  expect(stderr).toMatch(/^Verified: .*; warning: work\(\) returned rows/m);
+  expect(stderr).toMatch(/^(Incomplete|Not verified): .*; work\(\) returned rows/m);
 });
 
 test('a wrong return value pauses the job without a stack trace of Polaris', async () => {

@@ -8,6 +8,7 @@
 
 import type { RecordBatch } from 'apache-arrow';
 import { hasCode } from '../../../base/failures/expected-errors.ts';
+import { WINDOW_BYTES_COLUMN } from '../../../base/tables/window-column.ts';
 import { valuesOf } from '../../../data/arrow/column-values.ts';
 import { hasJsonText, parsedValue } from '../../../data/rows/json-objects.ts';
 import { originalRows, withoutOriginals } from '../../../data/rows/original-rows.ts';
@@ -135,7 +136,9 @@ function* differencesOf(
   if (hasLost(before, after, newGaps)) {
     const missing = before.count - after.count;
     yield lossOf(before.count === 1 ? `${name} is` : `${missing} of the ${before.count} values of ${name} are`);
-  } else if (before.count + before.blanks > 0 && !before.equals(after) && !isClock(restored)) yield changeOf(name);
+  } else if (before.count + before.blanks > 0 && !before.equals(after)) {
+    if (path !== WINDOW_BYTES_COLUMN && !isClock(restored)) yield changeOf(name);
+  }
   for (const [key, field] of saved.fields) {
     const other = restored.fields.get(key) ?? new Column();
     const gaps = restored.objectCount - other.fieldCount - (saved.objectCount - field.fieldCount);

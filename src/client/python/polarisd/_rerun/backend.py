@@ -14,7 +14,7 @@ from . import delivered
 from .call import CALL_LABEL, ROWS_LABEL, Call, derived_id
 
 JOBS_SEEN = 20
-"""This many jobs are listed for one label, as in src/client/map/map-history.ts."""
+"""This many jobs are listed for one label, as in src/rerun/map/map-history.ts."""
 MARK_SECONDS = 30.0
 """A cluster that does not answer delays the exit of a script by this much, once. That outlasts the election of a leader."""
 LOG = logging.getLogger("polarisd")
@@ -22,7 +22,7 @@ LOG = logging.getLogger("polarisd")
 
 class Change(NamedTuple):
     kind: str
-    """A `ChangeKind` of src/client/rerun/facts.ts."""
+    """A `ChangeKind` of src/rerun/facts.ts."""
     text: str
     """Messages name the change with this clause."""
 
@@ -100,7 +100,7 @@ class Backend:
         return []
 
     def on_plan(self, action: str, job: Mapping[str, Any] | None, notices: Sequence[Mapping[str, str]]) -> None:
-        """Called before the driver acts on a plan (src/client/map/plan-map.ts). @param job the one whose answers the call keeps"""
+        """Called before the driver acts on a plan (src/rerun/map/plan-map.ts). @param job the one whose answers the call keeps"""
         for notice in notices:
             if notice["kind"] != "other-items":
                 self.say(notice["text"])

@@ -1,4 +1,4 @@
-"""Ends the run of an unnamed call once its answers are delivered, so that the same call runs anew (src/client/rerun/unread-result.ts).
+"""Ends the run of an unnamed call once its answers are delivered, so that the same call runs anew (src/rerun/unread-result.ts).
 
 A script has delivered them when it exits with 0, so one that is stopped or fails keeps its finished maps. Any other program has delivered
 them when it has read them, and so has a script that repeats a call.

@@ -1,4 +1,4 @@
-"""The driver asks a node for the plan of a call (src/client/map/plan-map.ts), and acts on it: it continues a job, or submits a new one."""
+"""The driver asks a node for the plan of a call (src/rerun/map/plan-map.ts), and acts on it: it continues a job, or submits a new one."""
 
 from __future__ import annotations
 

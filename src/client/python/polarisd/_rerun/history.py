@@ -1,4 +1,4 @@
-"""Finds the previous jobs of a call, and describes them for the node that makes the plan. src/client/map/map-history.ts explains the fields."""
+"""Finds the previous jobs of a call, and describes them for the node that makes the plan. src/rerun/map/map-history.ts explains the fields."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The fingerprint of code ignores edits that cannot change an answer: comments, layout, and the arguments of a call of `map`.
 
-src/client/code/fingerprint.ts has the same label. Invariant: a file that may be read as data counts with each of its bytes.
+src/jobtype/code/fingerprint.ts has the same label. Invariant: a file that may be read as data counts with each of its bytes.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
  * The age of the answers that a command takes from an earlier one. A job with a row that always fails never finishes,
  * so a nightly command would get the answers of its first night without noticing.
  */
-import { secondsText } from '../../base/text/duration-text.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
+import { secondsText } from '../base/text/duration-text.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
 
 /** Label with the time at which the first of the jobs began whose answers this one has taken over. */
 export const ANSWERS_SINCE_LABEL = 'polaris-answers-since';

@@ -2,9 +2,9 @@
  * Asks a cluster whether the last job of a command was deleted (protocol/api/deletion-marks.ts).
  */
 
-import { unless } from '../../base/failures/expected-errors.ts';
-import { markOfCommand, markOfJob, markOfSeries } from '../../protocol/api/deletion-marks.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
+import { unless } from '../base/failures/expected-errors.ts';
+import { markOfCommand, markOfJob, markOfSeries } from '../protocol/api/deletion-marks.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
 import type { JobReader } from './previous-job.ts';
 
 /**

@@ -1,8 +1,8 @@
 /**
  * The input and the output of the planner. All are plain JSON.
  */
-import type { RangeJson } from '../../protocol/api/jobs.ts';
-import type { ComparisonJson } from '../../protocol/api/reuse.ts';
+import type { RangeJson } from '../protocol/api/jobs.ts';
+import type { ComparisonJson } from '../protocol/api/reuse.ts';
 
 export interface Facts<Job extends PreviousJob = PreviousJob> {
   readonly again: boolean;

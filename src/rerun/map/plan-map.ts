@@ -6,15 +6,15 @@
  * old one is running, since other callers may be waiting for it.
  */
 
+import type { SubmitOptions } from '../../protocol/api/given-options.ts';
 import type { RangeJson } from '../../protocol/api/jobs.ts';
 import { refuseRestored } from '../../protocol/api/restored-jobs.ts';
-import { answerAgeText } from '../rerun/answer-age.ts';
-import { drive } from '../rerun/driver.ts';
-import type { Keep, StartOver } from '../rerun/facts.ts';
-import { withKeptOptions } from '../rerun/kept-options.ts';
-import { rerunRowsOf } from '../rerun/planner.ts';
-import type { KnownJob } from '../rerun/previous-job.ts';
-import type { SubmitOptions } from '../submit/submit-options.ts';
+import { answerAgeText } from '../answer-age.ts';
+import { drive } from '../driver.ts';
+import type { Keep, StartOver } from '../facts.ts';
+import { withKeptOptions } from '../kept-options.ts';
+import { rerunRowsOf } from '../planner.ts';
+import type { KnownJob } from '../previous-job.ts';
 import {
   amendedNotice,
   otherCallNotice,
@@ -24,8 +24,8 @@ import {
   startOverNotice,
   storedNotice,
 } from './decision-text.ts';
-import type { MapNotice } from './map-call.ts';
 import type { MapComparer, MapHistory } from './map-history.ts';
+import type { MapNotice } from './map-notice.ts';
 import { factsOf, type MapFacts } from './previous-jobs.ts';
 
 export interface MapPlan {

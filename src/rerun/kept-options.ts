@@ -2,11 +2,11 @@
  * The options that a new job keeps of the unfinished one whose rows it takes over. A repair then behaves like the same
  * command without a repair, which continues the job with all its options.
  */
-import { hasMaskedPassword } from '../../base/text/passwords.ts';
-import { type Fields, partOf } from '../../protocol/api/job-fields.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
-import { isUnfinished } from '../../protocol/api/reuse.ts';
-import type { SubmitOptions } from '../submit/submit-options.ts';
+import { hasMaskedPassword } from '../base/text/passwords.ts';
+import type { SubmitOptions } from '../protocol/api/given-options.ts';
+import { type Fields, partOf } from '../protocol/api/job-fields.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
+import { isUnfinished } from '../protocol/api/reuse.ts';
 
 /** Adds the options that the request leaves out. */
 export function withKeptOptions(job: JobJson, given: SubmitOptions = {}, metadata: Fields = {}): SubmitOptions {

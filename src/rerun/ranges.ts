@@ -1,7 +1,7 @@
 /**
  * Combines the rows that comparisons list.
  */
-import type { RangeJson } from '../../protocol/api/jobs.ts';
+import type { RangeJson } from '../protocol/api/jobs.ts';
 
 /** Intersects two ascending lists of ranges. */
 export function commonRanges(left: readonly RangeJson[], right: readonly RangeJson[]): RangeJson[] {

@@ -3,10 +3,10 @@
  * delivered the result. So a crash in between keeps the answers, and a job without the label is over when it succeeds.
  */
 
-import { unless } from '../../base/failures/expected-errors.ts';
-import { UNREAD_LABEL } from '../../protocol/api/deletion-marks.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
-import { hasSucceeded } from '../../state/model/success.ts';
+import { unless } from '../base/failures/expected-errors.ts';
+import { UNREAD_LABEL } from '../protocol/api/deletion-marks.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
+import { hasSucceeded } from '../state/model/success.ts';
 
 export const UNREAD = { [UNREAD_LABEL]: 'true' } as const;
 

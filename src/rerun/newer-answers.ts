@@ -2,7 +2,7 @@
  * Keeps `reuse` from going back to an older answer. A new job takes the rows of one job only, which may be older than
  * another that has done some of them again. Those rows then run once more.
  */
-import type { RangeJson } from '../../protocol/api/jobs.ts';
+import type { RangeJson } from '../protocol/api/jobs.ts';
 import type { Change, Facts, PreviousJob } from './facts.ts';
 import { commonRanges, joinedRanges } from './ranges.ts';
 

@@ -5,11 +5,11 @@
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hasEffects, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import { hasSucceeded } from '../../state/model/success.ts';
-import type { Change, Facts } from '../rerun/facts.ts';
-import { namedFacts } from '../rerun/named-run.ts';
-import { type KnownJob, knownJob, needsWork } from '../rerun/previous-job.ts';
-import { ASIDE_JOBS_MAX, beforeInterrupted, unfinishedAside } from '../rerun/set-aside.ts';
-import { isOver } from '../rerun/unread-result.ts';
+import type { Change, Facts } from '../facts.ts';
+import { namedFacts } from '../named-run.ts';
+import { type KnownJob, knownJob, needsWork } from '../previous-job.ts';
+import { ASIDE_JOBS_MAX, beforeInterrupted, unfinishedAside } from '../set-aside.ts';
+import { isOver } from '../unread-result.ts';
 import { ADOPTER_LABEL, type FoundJob, type MapComparer, type MapHistory, PREVIOUS_LABEL } from './map-history.ts';
 
 export interface MapFacts extends Facts<KnownJob> {

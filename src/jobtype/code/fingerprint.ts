@@ -7,10 +7,10 @@
  */
 
 import { hash } from 'node:crypto';
-import type { Archive } from '../../jobtype/code/archive.ts';
 import { FINGERPRINT_LABEL, LABEL_DIGITS } from '../../protocol/api/deletion-marks.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Labels } from '../../state/model/annotations.ts';
+import type { Archive } from './archive.ts';
 
 /** Maps each module's content digest to its syntax digest. A file edited since it was parsed has no entry. */
 export type SyntaxDigests = { readonly [contentDigest: string]: string };

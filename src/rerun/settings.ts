@@ -2,10 +2,10 @@
  * Gives a job that is continued the settings of the present call, such as a larger `taskTimeoutMs`.
  */
 
-import { unless } from '../../base/failures/expected-errors.ts';
-import type { Fields } from '../../protocol/api/job-fields.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
-import { SETTINGS, type Settings } from '../../state/model/job-types.ts';
+import { unless } from '../base/failures/expected-errors.ts';
+import type { Fields } from '../protocol/api/job-fields.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
+import { SETTINGS, type Settings } from '../state/model/job-types.ts';
 
 interface Client {
   set(id: string, options: Partial<Settings>): Promise<unknown>;

@@ -3,8 +3,8 @@
  * can make the plan for a client in another language (http/maps/map-plan.ts).
  */
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import type { Change, Comparison } from '../rerun/facts.ts';
-import type { AnswerDigester } from '../rerun/newer-answers.ts';
+import type { Change, Comparison } from '../facts.ts';
+import type { AnswerDigester } from '../newer-answers.ts';
 
 /** Maximum jobs to list for one label. Beside the latest job, only those that run or are set aside matter. */
 export const JOBS_SEEN = 20;

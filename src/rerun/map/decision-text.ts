@@ -4,12 +4,12 @@
 
 import { unreachable } from '../../base/assert.ts';
 import type { PolarisError } from '../../base/errors.ts';
-import { nothingRan } from '../rerun/driver.ts';
-import type { Changed, Facts, Refusal, Repetition, StartOver } from '../rerun/facts.ts';
-import { rerunRowsOf } from '../rerun/planner.ts';
-import type { KnownJob } from '../rerun/previous-job.ts';
-import type { MapNotice } from './map-call.ts';
+import { nothingRan } from '../driver.ts';
+import type { Changed, Facts, Refusal, Repetition, StartOver } from '../facts.ts';
+import { rerunRowsOf } from '../planner.ts';
+import type { KnownJob } from '../previous-job.ts';
 import type { MapChange } from './map-history.ts';
+import type { MapNotice } from './map-notice.ts';
 
 export const SPELLINGS = {
   typescript: { again: 'again: true', amend: 'amend: true', reuse: 'reuse: true', name: 'runName', rows: 'items' },

@@ -3,9 +3,9 @@
  *
  * Each costs a comparison of two inputs, so they are selected by their counts first.
  */
-import { RUN_LABEL } from '../../protocol/api/deletion-marks.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
-import { isUnfinished } from '../../protocol/api/reuse.ts';
+import { RUN_LABEL } from '../protocol/api/deletion-marks.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
+import { isUnfinished } from '../protocol/api/reuse.ts';
 
 /**
  * Maximum set-aside jobs that a command is compared with, unless `beforeInterrupted` finds more. In a folder, each

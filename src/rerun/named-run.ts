@@ -2,10 +2,10 @@
  * The client's part of a named run: it finds the newest job of the name, and submits a successor. The leader keeps
  * track of the rows.
  */
-import { hasCode } from '../../base/failures/expected-errors.ts';
-import type { JobJson, NamedRequest } from '../../protocol/api/jobs.ts';
-import { RUN_NAME_LABEL } from '../../protocol/api/named-run.ts';
-import type { Labels } from '../../state/model/annotations.ts';
+import { hasCode } from '../base/failures/expected-errors.ts';
+import type { JobJson, NamedRequest } from '../protocol/api/jobs.ts';
+import { RUN_NAME_LABEL } from '../protocol/api/named-run.ts';
+import type { Labels } from '../state/model/annotations.ts';
 import type { Facts } from './facts.ts';
 import type { KnownJob } from './previous-job.ts';
 

@@ -2,8 +2,8 @@
  * The driver executes the planner's decision. A front end supplies the facts, and the callbacks that act on jobs and
  * format errors.
  */
-import { unreachable } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
+import { unreachable } from '../base/assert.ts';
+import { PolarisError } from '../base/errors.ts';
 import type { Comparison, Facts, Keep, PreviousJob, Refusal, Reuse, StartOver } from './facts.ts';
 import { type AnswerDigester, findNewerAnswers } from './newer-answers.ts';
 import { plan } from './planner.ts';

@@ -2,11 +2,11 @@
  * Reads a previous job, and turns it into the facts that the planner needs.
  */
 
-import { unless } from '../../base/failures/expected-errors.ts';
-import { failuresToRetry } from '../../protocol/api/job-actions.ts';
-import type { JobJson } from '../../protocol/api/jobs.ts';
-import { hasEffects } from '../../protocol/api/reuse.ts';
-import { type CodeIdentity, hasFingerprint } from '../code/fingerprint.ts';
+import { unless } from '../base/failures/expected-errors.ts';
+import { type CodeIdentity, hasFingerprint } from '../jobtype/code/fingerprint.ts';
+import { failuresToRetry } from '../protocol/api/job-actions.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
+import { hasEffects } from '../protocol/api/reuse.ts';
 import type { Change, PreviousJob } from './facts.ts';
 import { isOver } from './unread-result.ts';
 

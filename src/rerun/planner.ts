@@ -10,7 +10,7 @@
  * - With `amend`, a change never discards a done row of a run that is not over.
  * - Every decision to start over has a reason.
  */
-import { unreachable } from '../../base/assert.ts';
+import { unreachable } from '../base/assert.ts';
 import type { Change, Changed, Comparison, Decision, Facts, PreviousJob, Repetition } from './facts.ts';
 import { sharedPoints } from './ranges.ts';
 
