@@ -27,6 +27,8 @@ import {
   RefusedAddress,
 } from '../../src/base/outbound/exchange.ts';
 import { askedWaitMs, BUCKET_EMPTY, hasEmptyBucket } from '../../src/base/services/retry-after.ts';
+import { mayNameCredential } from '../../src/base/text/credentials.ts';
+import { withoutPasswords } from '../../src/base/text/passwords.ts';
 import { type Effect, errorOf } from '../../src/jobtype/calls/outcome.ts';
 import type { Delivery } from '../../src/state/model/job-types.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../src/state/model/request-timeout.ts';
@@ -44,6 +46,7 @@ import {
 } from './answer-rules.ts';
 import { answerText, excerptOf } from './answer-text.ts';
 import type { Call } from './calls.ts';
+import { KEY_HEADER } from './calls.ts';
 import { unmet } from './expectation.ts';
 import { type Content, contentOf, pathsOf } from './fields.ts';
 import { answerBytesMax, type HttpMetadata, needsBody } from './metadata.ts';
@@ -531,8 +534,11 @@ const STREAM = 'it is streamed';
 export const STREAM_CURE = 'ask for one document, as with body.stream=false';
 export const STREAMED = /event-stream|ndjson|jsonl|json-seq/i;
 const REDIRECTS = [301, 302, 303, 307, 308];
-/** Headers that are dropped on a redirect to another origin. */
-const CREDENTIALS = ['authorization', 'cookie', 'proxy-authorization'];
+
+/** Whether a header holds a credential, by its name or its value. An idempotency token is none, and must arrive. */
+function isCredentialHeader(name: string, value: string): boolean {
+  return !KEY_HEADER.test(name) && (mayNameCredential(name) || withoutPasswords(value) !== value);
+}
 
 /** The request that an answer redirects to; null when it does not. @throws CallFailed */
 export function redirected(call: Pick<Call, 'secretHeaders'>, outgoing: Outgoing, answer: Answer): Outgoing | null {
@@ -551,11 +557,11 @@ export function redirected(call: Pick<Call, 'secretHeaders'>, outgoing: Outgoing
   if (!keepsRequest && answer.status !== 303) {
     throw refused(`answered ${answer.status} to ${method}: use the URL ${target.href}`);
   }
-  const dropped = [
-    ...(target.origin === url.origin ? [] : ['host', ...CREDENTIALS, ...call.secretHeaders]),
-    ...(keepsRequest ? [] : ['content-type']),
-  ];
-  const kept = Object.entries(headers).filter(([name]) => !dropped.includes(name));
+  const isOfOrigin = (name: string, value: string): boolean =>
+    name === 'host' || call.secretHeaders.includes(name) || isCredentialHeader(name, value);
+  const kept = Object.entries(headers)
+    .filter(([name, value]) => target.origin === url.origin || !isOfOrigin(name, value))
+    .filter(([name]) => keepsRequest || name !== 'content-type');
   return {
     method: keepsRequest ? method : 'GET',
     url: target,

@@ -75,7 +75,7 @@ const CONTROL = /[\u0000-\u0008\u000a-\u001f\u007f]/;
  * This matches `Idempotency-Key` and `X-Idempotency-Token`. A service applies only the first of the calls that share a
  * value.
  */
-const KEY_HEADER = /idempoten/;
+export const KEY_HEADER = /idempoten/;
 
 export class CallPlan {
   /** The warnings name texts in braces that may be meant as placeholders. */

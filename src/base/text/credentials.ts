@@ -62,6 +62,11 @@ export function hasCredentialName(name: string, place: Place): boolean {
   return NAMES[place].test(name) && !OTHER_NAME.test(name);
 }
 
+/** Whether the name is that of a credential in any place. This test suits a value that must not be disclosed. */
+export function mayNameCredential(name: string): boolean {
+  return Object.values(NAMES).some((names) => names.test(name)) && !OTHER_NAME.test(name);
+}
+
 /** Whether the text is one word with letters and digits. */
 export function isRandom(text: string): boolean {
   return WORD.test(text) && /\d/.test(text) && /[A-Za-z]/.test(text);

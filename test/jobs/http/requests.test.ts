@@ -174,6 +174,22 @@ describe('a secret', () => {
     expect(to('https://crm/there')).toContain('x-name');
   });
 
+  test('that is written in clear stays with its service too, and other headers follow', () => {
+    const names = ['x-api-key', 'private-token', 'x-auth', 'x-secret-key', 'ocp-apim-subscription-key', 'cookie'];
+    const credentials = {
+      ...Object.fromEntries(names.map((name) => [name, 'x'])),
+      'x-user': 'Bearer 0123456789abcdef',
+    };
+    const others = { accept: 'text/csv', 'x-page-token': 'a1', 'x-idempotency-token': 'b{point}', 'x-cache-key': 'c' };
+    const call = callOf({ url: 'http://crm/', headers: { ...credentials, ...others } });
+    const to = (location: string) => {
+      const answer = { status: 307, statusText: '', headers: { location }, body: Buffer.alloc(0), broken: null };
+      return Object.keys(redirected(call, call, answer)?.headers ?? {});
+    };
+    expect(to('/there')).toEqual(Object.keys(call.headers));
+    expect(to('http://crm:81/')).toEqual(Object.keys(call.headers).filter((name) => !(name in credentials)));
+  });
+
   test.each([
     ['{', /rules\.json/],
     ['{"secret":{}}', /there is no "secret"/],
