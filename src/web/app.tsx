@@ -7,12 +7,13 @@ import { useEffect, useRef } from 'preact/hooks';
 import type { NamespaceJson } from '../protocol/api/namespaces.ts';
 import type { AccessJson } from '../protocol/api/tokens.ts';
 import { Access, useMay } from './data/access.ts';
-import { refresh, useFeed } from './data/feeds.ts';
+import { useFeed } from './data/feeds.ts';
 import { useRunEnded } from './data/local-run.ts';
 import type { Place } from './data/location.ts';
 import { linkTo, refine, usePlace } from './data/place.ts';
 import type { Report } from './data/report.ts';
-import { chosenNamespace, REPORT, send } from './data/request.ts';
+import { chosenNamespace, REPORT } from './data/request.ts';
+import { signOut, useSession } from './data/session.ts';
 import { Keys } from './parts/keys.tsx';
 import { Empty } from './parts/notes.tsx';
 import { clock } from './text/times.ts';
@@ -66,6 +67,7 @@ function Saved({ job, savedAt }: Report): JSX.Element {
 function Live(): JSX.Element {
   const place = usePlace();
   const { data, error } = useFeed<AccessJson>('v1/access', ACCESS_EVERY_MS);
+  useSession({ data, error });
   const hasRunEnded = useRunEnded();
   const isRefused = error?.status === 401;
   const access = data ?? { required: false, token: null };
@@ -189,9 +191,8 @@ function Star(): JSX.Element {
 }
 
 function SignOut({ name }: { readonly name: string }): JSX.Element {
-  const end = (): void => void send('v1/access/cookie', { method: 'DELETE' }).then(refresh);
   return (
-    <button type="button" onClick={end} title={`This browser uses the token ${name}`}>
+    <button type="button" onClick={() => void signOut()} title={`This browser uses the token ${name}`}>
       Sign out
     </button>
   );

@@ -50,6 +50,8 @@ export async function send(path: string, options: RequestOptions = {}): Promise<
       headers,
       ...(body === undefined ? {} : { body: body instanceof Blob ? body : JSON.stringify(body) }),
       signal,
+      // The browser's cache outlasts a sign-out, and the back button reads from it.
+      cache: 'no-store',
     });
   } catch (thrown) {
     if (signal?.aborted === true) throw thrown;
