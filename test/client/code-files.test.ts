@@ -1,9 +1,11 @@
 /** Which files of a folder are sent. */
-import { chmodSync, linkSync, mkdirSync, truncateSync, writeFileSync } from 'node:fs';
+import { chmodSync, linkSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { renderCodeReport } from '../../src/cli/terminal/render.ts';
 import { archiveCode } from '../../src/client/code/archive-code.ts';
 import type { ArchiveOptions } from '../../src/client/code/code-source.ts';
+import { CREDENTIAL_STORES } from '../../src/client/code/send-rules.ts';
 import { hasOtherCode } from '../../src/client/rerun/previous-job.ts';
 import { CODE_FILES_MAX, writeArchive } from '../../src/jobtype/code/archive.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
@@ -22,6 +24,39 @@ describe('a folder', () => {
     const tree = { ...named(...never, ...environments, '.envrc', 'a/env.py'), '.gitignore': '!.env\n!.git' };
     expect(await sent(tree)).toEqual(['.envrc', 'a/env.py']);
     await expect(sent(tree, '.git')).rejects.toThrow('.git is never sent');
+  });
+
+  test('is sent without stores of credentials, and the report names those that .gitignore does not', async () => {
+    const stores = ['.aws/credentials', '.docker/config.json', '.netrc', 'a/.NPMRC', 'a/.ssh/key', 'id_rsa'];
+    const others = ['.docker/Dockerfile', 'aws/credentials', 'config.json', 'id_rsa.pub', 'my.npmrc'];
+    const cwd = project({ ...named(...stores, ...others, 'node_modules/p/.npmrc'), '.gitignore': '.netrc' });
+    const archive = await archiveCode({ folder: '.' }, { cwd });
+    expect(pathsOf(archive).toSorted()).toEqual(['.gitignore', ...others].sort());
+    const { manifest, version, leftOut = [] } = archive;
+    expect(renderCodeReport(manifest, { version, files: 6, bytes: 6, sent: true, leftOut })).toMatch(
+      /sent\. Left out as credentials: \.aws, \.docker\/config\.json, a\/\.NPMRC, a\/\.ssh, id_rsa$/,
+    );
+  });
+
+  test('is refused if the command or the code needs a file with credentials', async () => {
+    const tree = {
+      ...named('.netrc', '.ssh/key', 'key', '.aws/a.js'),
+      'f.js': "export { default } from './.aws/a.js'",
+    };
+    for (const command of ['curl --netrc-file=.netrc', 'ssh -i ./.ssh/key host']) {
+      await expect(sent(tree, '.', { command })).rejects.toThrow(
+        /is needed and cannot be sent, .* may hold credentials/,
+      );
+    }
+    await expect(archiveCode('f.js', { cwd: project(tree) })).rejects.toThrow('.aws may hold credentials');
+    await expect(sent(tree, '.ssh')).rejects.toThrow('.ssh may hold credentials');
+    expect(await sent(tree, '.', { command: 'ssh -i key -i ~/.ssh/key -F /etc/.netrc host' })).toEqual(['f.js', 'key']);
+  });
+
+  test('has the same stores of credentials in Python', () => {
+    const source = readFileSync(join(import.meta.dirname, '../../src/client/python/polarisd/code/files.py'), 'utf8');
+    const [, list = ''] = /^_CREDENTIAL_STORES = \((.*?)\)/ms.exec(source) ?? [];
+    expect(list.match(/[^\s",]+/g)).toEqual(CREDENTIAL_STORES);
   });
 
   test('has one version with and without .DS_Store, and the job of an earlier release has not changed', async () => {

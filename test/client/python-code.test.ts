@@ -58,6 +58,8 @@ test('both clients send the same files, and so compute the same version', needs(
     ...named('app/.env', 'app/.ENV.local', 'app/__pycache__/a.py', 'app/.polaris/a.py', 'app/env/pyvenv.cfg'),
     ...named('app/env/a.py', 'app/node_modules/a.py', 'app/pyproject.toml', 'app/README.md', 'app/lib/README.md'),
     ...named('app/uv.lock', 'app/requirements-dev.txt', 'app/tag.sh', 'app/ｚ.py', 'app/lib-x.py', 'shared/s.py'),
+    ...named('app/.aws/a.py', 'app/lib/.NPMRC', 'app/.docker/config.json', 'app/.docker/Dockerfile'),
+    'app/keys.py': { link: '.aws/a.py' },
     ...named('app/n1/log/CURRENT', 'app/n1/mark', 'app/n1/code/other.py'),
     'app/alias.py': { link: 'score.py' },
     'app/words': { link: 'lib' },

@@ -155,10 +155,12 @@ export function renderState(job: EndFacts & Pick<JobJson, 'options'>, coloured: 
   return coloured ? styled(style, stateText(job)) : stateText(job);
 }
 
-export function renderCodeReport(manifest: Archive['manifest'], { version, files, bytes, sent }: CodeReport): string {
+export function renderCodeReport(manifest: Archive['manifest'], report: CodeReport): string {
+  const { version, files, bytes, sent, leftOut = [] } = report;
   const size = `${countText(files, 'file')}, ${renderBytes(bytes)}`;
   const how = sent ? 'sent' : 'unchanged, so nothing was sent';
-  return `Code ${renderCode({ ...manifest, version })}: ${size}, ${how}`;
+  const credentials = leftOut.length === 0 ? '' : `. Left out as credentials: ${plainText(shortList(leftOut, 10))}`;
+  return `Code ${renderCode({ ...manifest, version })}: ${size}, ${how}${credentials}`;
 }
 
 /** `1 row`, `12 rows`. */

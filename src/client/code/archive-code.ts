@@ -5,6 +5,7 @@ import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { statsAt } from '../../base/system/file-version.ts';
 import { type Archive, writeArchive } from '../../jobtype/code/archive.ts';
 import { IN_PLACE_ENTRY } from '../../jobtype/code/in-place.ts';
 import {
@@ -21,9 +22,9 @@ import { bundleInPlace } from './bundle-in-place.ts';
 import { type ArchiveOptions, type CodeSource, SCRIPT_ARGUMENT, scriptEntry } from './code-source.ts';
 import { FileList } from './file-list.ts';
 import { fingerprintOf, type SyntaxDigests } from './fingerprint.ts';
-import { isWithin } from './paths.ts';
+import { findUpward, isWithin } from './paths.ts';
 import { checkPython, PYTHON_FILES, pythonRoot } from './python-files.ts';
-import { SendRules } from './send-rules.ts';
+import { isCredentialStore, SendRules } from './send-rules.ts';
 
 /** The built file takes precedence, as it does for installed job types. */
 const TYPE_ENTRIES = ['index.js', 'index.ts'];
@@ -31,13 +32,18 @@ const TYPE_ENTRIES = ['index.js', 'index.ts'];
 interface ParsedCode extends Code {
   readonly syntax?: SyntaxDigests | undefined;
   readonly warnings?: readonly string[];
+  readonly credentials: readonly string[];
 }
 
 /** @throws PolarisError BAD_CODE with file and line, CODE_TOO_LARGE, FILE_FAILED */
 export async function archiveCode(source: CodeSource, options: ArchiveOptions = {}): Promise<Archive> {
   try {
-    const { syntax, warnings = [], ...code } = await codeOf(source, options);
-    const archive = { ...archiveOf(code), ...(warnings.length > 0 && { warnings }) };
+    const { syntax, warnings = [], credentials, ...code } = await codeOf(source, options);
+    const archive = {
+      ...archiveOf(code),
+      ...(warnings.length > 0 && { warnings }),
+      ...(credentials.length > 0 && { leftOut: credentials }),
+    };
     return syntax === undefined ? archive : { ...archive, fingerprint: fingerprintOf(archive, syntax) };
   } catch (thrown) {
     if (!(thrown instanceof Error && 'syscall' in thrown)) throw thrown;
@@ -99,7 +105,7 @@ function labelOf(name: string): string {
   return characters.join('') || 'code';
 }
 
-function programFolder(folder: string, options: ArchiveOptions): Code {
+function programFolder(folder: string, options: ArchiveOptions): ParsedCode {
   const list = listOf(folder, folder, folder, options);
   list.addFolder(folder, { entersPackages: true, outerLinks: 'refused' });
   const [program = '', ...rest] = [options.command ?? []].flat().flatMap((text) => text.split(/[\s;&|'"]+/));
@@ -110,10 +116,21 @@ function programFolder(folder: string, options: ArchiveOptions): Code {
     const path = resolve(folder, word);
     if (!word.startsWith('/') && isWithin(folder, path) && existsSync(path)) list.require(path);
   }
+  // An argument that names a file with credentials, as in `--netrc-file=.netrc`, would name nothing on the workers.
+  for (const word of rest.map((one) => one.slice(one.indexOf('=') + 1))) {
+    const path = resolve(folder, word);
+    const isOwnFile = !word.startsWith('/') && isWithin(folder, path) && statsAt(path)?.isFile() === true;
+    if (isOwnFile && findUpward(path, (one) => isWithin(folder, one) && isCredentialStore(one)) !== null)
+      list.require(path);
+  }
   const files = list.read((path) => relative(folder, path));
   if (files.length === 0) throw badCode(`${folder} has no file that can be sent`);
   // The label is fixed, because the folder's name would give each checkout of a project a different version.
-  return { manifest: { kind: 'files', entry: '', label: 'files', ...list.emptyFolders() }, files };
+  return {
+    manifest: { kind: 'files', entry: '', label: 'files', ...list.emptyFolders() },
+    files,
+    credentials: list.credentials,
+  };
 }
 
 async function pythonFunction(
@@ -136,6 +153,7 @@ async function pythonFunction(
   return {
     manifest: { ...manifest, ...folderFields(folder, list) },
     files: list.read((one) => relative(root, one)),
+    credentials: list.credentials,
     syntax,
   };
 }
@@ -150,13 +168,18 @@ async function scriptFunction(
   const label = labelOf(name === undefined ? basename(path) : `${basename(path)}:${name}`);
   if (options.isInPlace === true && folder === null) {
     const bundled = await bundleInPlace(entry, realpathSync(dirname(path)));
-    return { manifest: { kind: 'function', entry: IN_PLACE_ENTRY, label }, ...bundled };
+    return { manifest: { kind: 'function', entry: IN_PLACE_ENTRY, label }, ...bundled, credentials: [] };
   }
   const list = listOf(entry.path, folder, dirname(entry.path), options);
   if (folder !== null) list.addFolder(folder, { entersPackages: false, outerLinks: 'refused' });
   const { files, syntax, ...place } = await bundleFiles(entry, 'function', list);
   const fields = { ...place, ...folderFields(folder, list, place.cwd) };
-  return { manifest: { kind: 'function', entry: BUNDLE, label, ...fields }, files, syntax };
+  return {
+    manifest: { kind: 'function', entry: BUNDLE, label, ...fields },
+    files,
+    syntax,
+    credentials: list.credentials,
+  };
 }
 
 async function transform(entry: string, folder: string | null, options: ArchiveOptions): Promise<ParsedCode> {
@@ -195,6 +218,7 @@ async function jobType(path: string, folder: string | null, options: ArchiveOpti
     manifest: { kind: 'type', entry: BUNDLE, label: labelOf(basename(path)), description, ...fields },
     files,
     syntax,
+    credentials: list.credentials,
     warnings: [own, options.cwd ?? '.'].some((one) => existsSync(join(one, '.env')))
       ? [...warnings, NO_DOTENV]
       : warnings,

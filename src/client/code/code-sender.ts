@@ -102,7 +102,8 @@ export async function sendWithCode<T>(
       return null;
     });
     if (answer !== null) {
-      onCode?.({ version: code.version, files: code.files.length, bytes: code.contentBytes, sent: uploads > 0 });
+      const { version, files, contentBytes, leftOut } = code;
+      onCode?.({ version, files: files.length, bytes: contentBytes, sent: uploads > 0, ...(leftOut && { leftOut }) });
       return answer;
     }
     reference = await upload(api, code);

@@ -24,6 +24,8 @@ export interface CodeReport {
   readonly bytes: number;
   /** False if the cluster had this version, so that no content was sent. */
   readonly sent: boolean;
+  /** The stores of credentials in the folder, such as `.aws`, which are never sent. Absent if it has none. */
+  readonly leftOut?: readonly string[];
 }
 
 export interface CodeOptions {

@@ -20,7 +20,7 @@ import { KIB, MIB } from '../../base/units.ts';
 import { CODE_BYTES_MAX, CODE_FILES_MAX, sortedByPath } from '../../jobtype/code/archive.ts';
 import { badCode, type CodeFile, type CodeManifest, codeTooLarge, isOfFinder } from '../../jobtype/code/manifest.ts';
 import { findUpward, isWithin } from './paths.ts';
-import type { SendRules } from './send-rules.ts';
+import { isCredentialStore, type SendRules } from './send-rules.ts';
 
 /** Maximum directory entries to search. That takes a few seconds, and only a home or data folder has more. */
 const SEARCHED_ENTRIES_MAX = 500_000;
@@ -50,6 +50,7 @@ export class FileList {
   readonly #listed = new Map<string, Listed>();
   /** Empty folders within the trees that are sent unfiltered. */
   readonly #empty = new Set<string>();
+  readonly #credentials = new Set<string>();
   #searchedCount = 0;
 
   constructor(rules: SendRules, leavesOut: (path: string) => boolean = () => false) {
@@ -59,6 +60,11 @@ export class FileList {
 
   get paths(): readonly string[] {
     return [...this.#listed.keys()];
+  }
+
+  /** The stores of credentials that were left out although the user's rules include them, relative to the root. */
+  get credentials(): readonly string[] {
+    return [...this.#credentials].map((path) => relative(this.rules.root, path));
   }
 
   /**
@@ -119,6 +125,9 @@ export class FileList {
           `the name of ${relative(this.rules.root, path)} is not UTF-8: rename it, or add it to .gitignore`,
         );
       }
+      const isOwn = selection.file === undefined && !path.includes('/node_modules/', this.rules.root.length);
+      if (isOwn && isCredentialStore(path) && !this.rules.gitIgnore.ignores(path, entry.isDirectory()))
+        this.#credentials.add(path);
       if (entry.isSymbolicLink()) {
         this.#addLink(path, selection, isWanted);
         continue;

@@ -2,7 +2,7 @@
  * SendRules: which files may be sent as code, and why not. The Python client has the same rules.
  */
 import { existsSync, readdirSync, realpathSync, type Stats, statSync } from 'node:fs';
-import { basename, dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative, sep } from 'node:path';
 import type { PolarisError } from '../../base/errors.ts';
 import { ownOutputTest, statsAt } from '../../base/system/file-version.ts';
 import { movedRunsDir } from '../../base/system/runs-dir.ts';
@@ -11,6 +11,49 @@ import { GitIgnore } from './git-ignore.ts';
 import { isWithin } from './paths.ts';
 
 const SECRETS = /^\.env(?:\..*)?$/i;
+/**
+ * The files and folders in which common tools keep credentials, as the ends of their paths in lower case. A test checks
+ * that polarisd/code/files.py has the same list.
+ */
+export const CREDENTIAL_STORES: readonly string[] = [
+  '.aws',
+  '.azure',
+  '.boto',
+  '.cache/huggingface/token',
+  '.cargo/credentials',
+  '.cargo/credentials.toml',
+  '.config/gcloud',
+  '.config/gh',
+  '.config/rclone',
+  '.databrickscfg',
+  '.docker/config.json',
+  '.gem/credentials',
+  '.git-credentials',
+  '.gnupg',
+  '.kaggle',
+  '.kube',
+  '.m2/settings.xml',
+  '.my.cnf',
+  '.mylogin.cnf',
+  '.netrc',
+  '.npmrc',
+  '.oci',
+  '.password-store',
+  '.pgpass',
+  '.pypirc',
+  '.s3cfg',
+  '.ssh',
+  '.streamlit/secrets.toml',
+  '.terraform.d/credentials.tfrc.json',
+  '.terraformrc',
+  '.vault-token',
+  '_netrc',
+  'id_dsa',
+  'id_ecdsa',
+  'id_ed25519',
+  'id_rsa',
+];
+const STORE_ENDS = CREDENTIAL_STORES.map((store) => `/${store}`);
 const NOT_CODE = /^(?:\.git|\.polaris|__pycache__)$/i;
 /** A virtual environment has one of these, whatever its name. */
 const ENVIRONMENT_MARKS = ['pyvenv.cfg', 'conda-meta'];
@@ -28,7 +71,7 @@ export class SendRules {
 
   /** @param cwd real path of the working directory @throws PolarisError BAD_CODE if the folder itself is never sent */
   constructor(root: string, cwd: string) {
-    const ban = nameBan(basename(root));
+    const ban = nameBan(root);
     if (ban !== null) throw badCode(`${root} cannot be sent, since ${ban}`);
     this.root = root;
     this.gitIgnore = GitIgnore.around(root, cwd);
@@ -41,7 +84,7 @@ export class SendRules {
     if (this.#isOwnOutput(stats)) {
       return 'it is the output of this command';
     }
-    return nameBan(basename(path)) ?? this.#folderBan(dirname(path));
+    return nameBan(path) ?? this.#folderBan(dirname(path));
   }
 
   /** Returns why the path is excluded, or null if it is sent. */
@@ -69,7 +112,7 @@ export class SendRules {
     if (isWithin(folder, this.root)) return null;
     let ban = this.#folderBans.get(folder);
     if (ban === undefined) {
-      ban = this.#folderBan(dirname(folder)) ?? nameBan(basename(folder)) ?? markBan(folder);
+      ban = this.#folderBan(dirname(folder)) ?? nameBan(folder) ?? markBan(folder);
       if (this.#runFolders.includes(folder)) ban ??= `${basename(folder)} has the state of the runs`;
       this.#folderBans.set(folder, ban);
     }
@@ -77,7 +120,16 @@ export class SendRules {
   }
 }
 
-function nameBan(name: string): string | null {
+/** Whether the path itself is a store of credentials. The files in such a folder are not. */
+export function isCredentialStore(path: string): boolean {
+  const lower = `/${path.replaceAll(sep, '/').toLowerCase()}`;
+  return STORE_ENDS.some((end) => lower.endsWith(end));
+}
+
+function nameBan(path: string): string | null {
+  const name = basename(path);
+  if (isCredentialStore(path))
+    return `${name} may hold credentials: keep it on the workers, and name it by its path there`;
   if (SECRETS.test(name)) return `${name} may hold secrets: set its variables on the workers`;
   return NOT_CODE.test(name) ? `${name} is never sent` : null;
 }

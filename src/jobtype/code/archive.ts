@@ -50,6 +50,8 @@ export interface Archive extends Code {
   readonly formerVersion?: string;
   /** Probable mistakes in a job type, with file and line. Only the client that has archived the code knows them. */
   readonly warnings?: readonly string[];
+  /** The stores of credentials in the folder, which are not sent. Only the client that has archived the code knows them. */
+  readonly leftOut?: readonly string[];
   /** Total size of all files. */
   readonly contentBytes: number;
 }

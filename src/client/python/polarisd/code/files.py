@@ -5,11 +5,13 @@ Invariant: neither secrets by their usual names nor ignored files are sent, also
 
 from __future__ import annotations
 
+import logging
 import os
 import posixpath
 import re
 import stat
 from contextlib import suppress
+from functools import lru_cache
 from typing import NamedTuple
 
 from ..errors import PolarisError, bad_code
@@ -22,6 +24,46 @@ SEARCHED_ENTRIES_MAX = 500_000
 """Maximum directory entries that are searched. That takes some seconds, and only a home or data folder has so many."""
 _ADVICE = "leave out with .gitignore what the code does not need, or move the code into a folder of its own"
 _NEVER = re.compile(r"\.env(\..*)?|\.git|\.polaris|__pycache__", re.IGNORECASE | re.DOTALL)
+_CREDENTIAL_STORES = (
+    ".aws",
+    ".azure",
+    ".boto",
+    ".cache/huggingface/token",
+    ".cargo/credentials",
+    ".cargo/credentials.toml",
+    ".config/gcloud",
+    ".config/gh",
+    ".config/rclone",
+    ".databrickscfg",
+    ".docker/config.json",
+    ".gem/credentials",
+    ".git-credentials",
+    ".gnupg",
+    ".kaggle",
+    ".kube",
+    ".m2/settings.xml",
+    ".my.cnf",
+    ".mylogin.cnf",
+    ".netrc",
+    ".npmrc",
+    ".oci",
+    ".password-store",
+    ".pgpass",
+    ".pypirc",
+    ".s3cfg",
+    ".ssh",
+    ".streamlit/secrets.toml",
+    ".terraform.d/credentials.tfrc.json",
+    ".terraformrc",
+    ".vault-token",
+    "_netrc",
+    "id_dsa",
+    "id_ecdsa",
+    "id_ed25519",
+    "id_rsa",
+)
+"""The files and folders in which common tools keep credentials, as the ends of their paths in lower case (src/client/code/send-rules.ts)."""
+_STORE_ENDS = tuple(f"/{store}" for store in _CREDENTIAL_STORES)
 _ANY_NAME = "\x01\x01"
 """A file name that only a catch-all pattern matches."""
 _OF_ENVIRONMENT = ("pyvenv.cfg", "conda-meta")
@@ -46,7 +88,7 @@ class Folder:
     """
 
     def __init__(self, root: str, *, is_whole: bool) -> None:
-        if _NEVER.fullmatch(os.path.basename(root)):
+        if _is_banned(root):
             raise bad_code(f"{root} is never sent")
         self._root, self._is_whole = root, is_whole
         self._top = _repository_of(root) or os.path.commonpath([os.getcwd(), root])
@@ -60,6 +102,8 @@ class Folder:
         self._entered: list[str] = []
         """Real paths of the folders that are being searched."""
         self.empty_folders: list[str] = []
+        self._credentials: list[str] = []
+        """The stores of credentials that were left out although the user's rules include them."""
         self._files: dict[str, File] = {}
         self._entry: str | None = None
         self._bytes = self._searched = 0
@@ -72,6 +116,8 @@ class Folder:
         """
         self._entry = entry
         self._enter(self._root)
+        if self._credentials:
+            _report_credentials(self._root, ", ".join(self._credentials))
         contents = {path for path, file in self._files.items() if file.link is None}
         present = {path[:end] for path in contents for end in (len(path), *(found.start() for found in re.finditer("/", path)))} | {"."}
         return {path: file for path, file in self._files.items() if file.link is None or target_of(path, file.link) in present}
@@ -100,14 +146,22 @@ class Folder:
         self._entered.append(os.path.realpath(folder))
         is_project = "pyproject.toml" in names
         for name in names:
-            if not _NEVER.fullmatch(name) and (self._is_whole or name != "node_modules"):
+            path = os.path.join(folder, name)
+            if _is_credential_store(path):
+                self._note_credentials(path)
+            elif not _NEVER.fullmatch(name) and (self._is_whole or name != "node_modules"):
                 is_wanted = self._is_whole or bool(_OF_PYTHON.fullmatch(name)) or (is_project and name.startswith(_OF_PROJECT))
-                self._visit(os.path.join(folder, name), is_wanted)
+                self._visit(path, is_wanted)
         self._entered.pop()
         # The file of the Finder is dropped from the archive, which may leave its folder empty.
         is_emptied = all(name == ".DS_Store" and self._relative(os.path.join(folder, name)) in self._files for name in names)
         if self._is_whole and is_emptied and folder != self._root:
             self.empty_folders.append(self._relative(folder))
+
+    def _note_credentials(self, path: str) -> None:
+        relative = self._relative(path)
+        if self._is_whole and "node_modules" not in relative.split("/") and not self._is_ignored(path, is_folder=os.path.isdir(path)):
+            self._credentials.append(relative)
 
     def _visit(self, path: str, is_wanted: bool) -> None:
         try:
@@ -153,7 +207,7 @@ class Folder:
         return os.path.relpath(path, self._root).replace(os.sep, "/")
 
     def _is_never_sent(self, path: str) -> bool:
-        return any(_NEVER.fullmatch(os.path.basename(part)) or _is_marked(part) for part in _way(os.path.commonpath([path, self._root]), path))
+        return any(_is_banned(part) or _is_marked(part) for part in _way(os.path.commonpath([path, self._root]), path))
 
     def _is_ignored_path(self, path: str, *, is_folder: bool) -> bool:
         """Whether the path or one of its parent folders is ignored."""
@@ -188,6 +242,20 @@ def target_of(path: str, link: str) -> str:
 
 def is_within(path: str, folder: str) -> bool:
     return path == folder or path.startswith(os.path.join(folder, ""))
+
+
+@lru_cache
+def _report_credentials(root: str, paths: str) -> None:
+    """Is cached, so that a program that submits many jobs logs it once."""
+    logging.getLogger("polarisd").warning("polaris: left out of the code in %s as credentials: %s", root, paths)
+
+
+def _is_credential_store(path: str) -> bool:
+    return path.replace(os.sep, "/").lower().endswith(_STORE_ENDS)
+
+
+def _is_banned(path: str) -> bool:
+    return bool(_NEVER.fullmatch(os.path.basename(path))) or _is_credential_store(path)
 
 
 def _is_marked(folder: str) -> bool:
