@@ -89,7 +89,7 @@ export class Striker {
   /** Whether a Master that saves its state has done so for all outputs before the first unfinished point. */
   async #isCollected(): Promise<boolean> {
     // The API does not show the state of a Master, but a backup has it.
-    const job = tableOf(decodeBackup(await this.#options.client.backup())).job(this.#options.job);
+    const job = tableOf(decodeBackup(await this.#options.client.backup({ stateOnly: true }))).job(this.#options.job);
     if (job === undefined || !job.spec.collects || job.master?.keepsOutputs === true) return true;
     this.#hasSavedState ||= Boolean(job.master?.state);
     const firstUnfinished = passedEnd(job, job.spec.start);

@@ -24,7 +24,7 @@ import { warn } from './terminal/warnings.ts';
 const COMMAND_LIST = /^Commands:\n.*?(?=\n\nOptions:)/ms;
 
 const EXIT_CODES =
-  'Exit codes: 0 ok, 1 failed, 2 usage, 3 failed ranges, 4 not allowed, 5 no leader, 6 timed out, 7 paused, 70 invariant broken.';
+  'Exit codes: 0 ok, 1 failed, 2 usage, 3 failed ranges or missing data, 4 not allowed, 5 no leader, 6 timed out, 7 paused, 70 invariant broken.';
 
 const FIRST_STEPS: readonly Example[] = [
   {

@@ -792,14 +792,19 @@ export class PolarisClient {
   }
 
   /**
-   * Returns a backup of the replicated state, for `polaris cluster restore`.
+   * Returns a backup of the cluster with all its data, for `polaris cluster restore`. With `stateOnly`, it has no data.
+   * With `partial`, data that no node has is left out.
    *
    * ```ts
    * await writeFile('polaris.backup', await client.backup());
    * ```
+   *
+   * @throws PolarisError BLOB_MISSING names what has lost data; BLOB_TOO_LARGE above 1 GiB, which needs the command line
    */
-  backup(): Promise<Uint8Array> {
-    return this.#api.bytes('/v1/cluster/backup', BACKUP_WAIT_MS);
+  async backup(options: { readonly stateOnly?: boolean; readonly partial?: boolean } = {}): Promise<Uint8Array> {
+    if (options.stateOnly === true) return this.#api.bytes('/v1/cluster/backup', BACKUP_WAIT_MS);
+    const { wholeBackup } = await import('./backup/whole-backup.ts');
+    return wholeBackup(this, options.partial === true);
   }
 
   /**

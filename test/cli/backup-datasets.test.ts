@@ -1,11 +1,12 @@
-/** polaris cluster backup --datasets and restore: the bytes of datasets and results. */
+/** polaris cluster backup and restore: the bytes of datasets and results. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../src/base/limits.ts';
-import { BLOBS_AT_ONCE, groupsOf } from '../../src/cli/cluster/blob-groups.ts';
+import { BLOBS_AT_ONCE, groupsOf } from '../../src/client/backup/blob-groups.ts';
+import { wholeBackup } from '../../src/client/backup/whole-backup.ts';
 import { resumedBlob } from '../../src/client/transport/resumed.ts';
 import { openFileBlobs } from '../../src/data/blobs/files/file-blobs.ts';
 import { StampedBlobStore } from '../../src/data/blobs/store/stamped-blob-store.ts';
@@ -73,10 +74,11 @@ async function expectBlobs(place: string, blobs: readonly Buffer[]): Promise<voi
   expect((await usageOf(store)).blobs).toBe(blobs.length);
 }
 
-test('without --datasets, the output says how much is not in the backup', async () => {
-  const ran = await backup();
-  expect(ran.stdout).toMatch(/data +2\.0 MiB of 4 datasets, not in the backup; --datasets includes it/);
-  const { data } = JSON.parse((await backup('-o', 'json')).stdout);
+test.each(['--no-datasets', '--state-only'])('with %s, the output says how much is not in the backup', async (flag) => {
+  const ran = await backup(flag);
+  expect([ran.exit, ran.stderr]).toEqual([0, '']);
+  expect(ran.stdout).toMatch(/data +2\.0 MiB of 4 datasets, not in the backup/);
+  const { data } = JSON.parse((await backup(flag, '-o', 'json')).stdout);
   expect(data).toEqual({
     datasets: 4,
     streams: 0,
@@ -85,16 +87,45 @@ test('without --datasets, the output says how much is not in the backup', async 
     included: false,
     missing: 0,
   });
-  expect((await run(['cluster', 'backup', '-'], { client })).stderr).toMatch('not in the backup');
+  expect((await run(['cluster', 'backup', '-', flag], { client })).stderr).toMatch('not in the backup');
   expect(Buffer.from(client.file).equals(readFileSync(file))).toBe(true);
   // Restored into its own directory, the cluster lacks them, and the command says so.
-  expect((await restore()).stderr).toMatch(/^Blobs of datasets and jobs that are not in the backup: 3\./m);
+  const { exit, stderr } = await restore();
+  expect([exit, stderr]).toEqual([
+    3,
+    expect.stringMatching(/^Blobs of datasets and jobs that are not in the backup: 3\./m),
+  ]);
   expect(existsSync(join(dir, 'data', 'blobs'))).toBe(false);
 });
 
-describe('with --datasets', () => {
+describe('a default backup', () => {
+  test('is the same with --datasets, and from the SDK', async () => {
+    await backup();
+    const plain = readFileSync(file);
+    expect((await backup('--datasets')).exit).toBe(0);
+    expect(readFileSync(file).equals(plain)).toBe(true);
+    expect(plain.equals(await wholeBackup(client, false))).toBe(true);
+    expect((await backup('--datasets', '--state-only')).exit).toBe(2);
+  });
+
+  test('of the SDK names lost data, and has the rest on request', async () => {
+    client.blobs.delete(hashOf(LONG));
+    await expect(wholeBackup(client, false)).rejects.toThrow('no node has all the data of dataset long.');
+    writeFileSync(file, await wholeBackup(client, true));
+    expect((await restore()).exit).toBe(3);
+    await expectBlobs(join(dir, 'data', 'blobs'), [SHORT, EMPTY]);
+  });
+
+  test('of the SDK is refused before any transfer if the data is too large for memory', async () => {
+    const handle = { hash: hashOf(content(9, 1)), bytes: 2 ** 30, rows: 1, schema: '0123456789abcdef' };
+    pen.apply({ kind: 'put-dataset', name: 'large', handle, stamp: 0, expected: null, ttlMs: null, pinned: false });
+    client.file = stateOf(pen);
+    client.backupBlob = () => Promise.reject(new Error('a blob was requested'));
+    await expect(wholeBackup(client, false)).rejects.toThrow('use polaris cluster backup FILE');
+  });
+
   test('the bytes are in the file once, and a restore puts them into the data directory', async () => {
-    const ran = await backup('--datasets', '-o', 'json');
+    const ran = await backup('-o', 'json');
     expect([ran.exit, ran.stderr]).toEqual([0, '']);
     const made = JSON.parse(ran.stdout);
     expect(made).toMatchObject({ clusterId: 'old', bytes: readFileSync(file).length, data: { included: true } });
@@ -123,7 +154,7 @@ describe('with --datasets', () => {
     ) {
       return counted('restore', store.apply(this, args));
     });
-    await backup('--datasets');
+    await backup();
     await restore();
     spy.mockRestore();
     expect(most).toEqual({ backup: BLOBS_AT_ONCE, restore: BLOBS_AT_ONCE });
@@ -131,7 +162,7 @@ describe('with --datasets', () => {
   });
 
   test('the backup can be written to a pipe', async () => {
-    const ran = await run(['cluster', 'backup', '-', '--datasets'], { client });
+    const ran = await run(['cluster', 'backup', '-'], { client });
     writeFileSync(file, Buffer.from(ran.stdout, 'latin1'));
     expect((await restore()).exit).toBe(0);
     await expectBlobs(join(dir, 'data', 'blobs'), [LONG, SHORT, EMPTY]);
@@ -143,7 +174,7 @@ describe('with --datasets', () => {
       if (hash === hashOf(LONG) && client.blobs.delete(hash)) put('long', content(4, 300));
       return read(hash, start);
     };
-    expect((await backup('--datasets')).exit).toBe(0);
+    expect((await backup()).exit).toBe(0);
     await restore();
     await expectBlobs(join(dir, 'data', 'blobs'), [SHORT, EMPTY, content(4, 300)]);
   });
@@ -158,7 +189,7 @@ describe('with --datasets', () => {
       }
       return read(hash, start);
     };
-    const ran = await backup('--datasets');
+    const ran = await backup();
     expect([ran.exit, existsSync(file)]).toEqual([1, false]);
     expect(ran.stderr).toMatch('faster than it was copied');
   });
@@ -170,9 +201,12 @@ describe('with --datasets', () => {
 
   test('a blob that no node has is reported, and all others are in the backup', async () => {
     client.blobs.delete(hashOf(SHORT));
-    const ran = await backup('--datasets');
-    expect([ran.exit, ran.stderr]).toEqual([0, 'polaris: blobs that no node has, and the backup lacks: 1\n']);
-    expect((await restore()).stderr).toMatch('that are not in the backup: 1.');
+    const ran = await backup();
+    const names = 'The dataset same lacks 1 of its blobs.\nThe dataset short lacks 1 of its blobs.\n';
+    expect([ran.exit, ran.stderr]).toEqual([3, `polaris: blobs that no node has, and the backup lacks: 1\n${names}`]);
+    expect((await run(['cluster', 'backup', '-'], { client })).exit).toBe(3);
+    const restored = await restore();
+    expect([restored.exit, restored.stderr]).toEqual([3, expect.stringContaining(names)]);
     await expectBlobs(join(dir, 'data', 'blobs'), [LONG, EMPTY]);
   });
 
@@ -190,7 +224,7 @@ describe('with --datasets', () => {
       return { ...whole, body: body() };
     };
     client.backupBlob = (hash) => resumedBlob((start) => breaking(hash, start));
-    expect((await backup('--datasets')).exit).toBe(0);
+    expect((await backup()).exit).toBe(0);
     expect(starts).toEqual([0, 1_000_000, 2_000_000]);
     await restore();
     await expectBlobs(join(dir, 'data', 'blobs'), [LONG, SHORT, EMPTY]);
@@ -199,15 +233,15 @@ describe('with --datasets', () => {
   test('wrong bytes and errors leave the former file', async () => {
     writeFileSync(file, 'former');
     client.blobs.set(hashOf(SHORT), Buffer.from(SHORT).fill(0));
-    expect((await backup('--datasets')).stderr).toMatch(/^polaris: BAD_BACKUP: .*arrived with other bytes/);
+    expect((await backup()).stderr).toMatch(/^polaris: BAD_BACKUP: .*arrived with other bytes/);
     client.backupBlob = () => Promise.reject(new PolarisError('FORBIDDEN'));
-    expect((await backup('--datasets')).stderr).toMatch(/^polaris: FORBIDDEN/);
+    expect((await backup()).stderr).toMatch(/^polaris: FORBIDDEN/);
     expect(readFileSync(file, 'utf8')).toBe('former');
     expect(readdirSync(dir)).toEqual(['file']);
   });
 
   test('a file that is truncated or changed anywhere is refused, and nothing is restored', async () => {
-    await backup('--datasets');
+    await backup();
     const whole = readFileSync(file);
     const blobsEnd = LONG.length + SHORT.length;
     for (const at of [0, 9, 100, blobsEnd, blobsEnd + 20, blobsEnd + 300, whole.length - 60, whole.length - 1]) {
@@ -224,7 +258,7 @@ describe('with --datasets', () => {
   });
 
   test('a reader of backups without blobs names the format that it lacks', async () => {
-    await backup('--datasets');
+    await backup();
     expect(() => decodeBackup(readFileSync(file))).toThrow(
       'it has format 2, and this version of Polaris reads format 1',
     );
@@ -237,7 +271,7 @@ test('a bucket gets the blobs of the backup and the mark of the new cluster', as
     vi.stubEnv('AWS_ENDPOINT_URL', bucket.endpoint);
     vi.stubEnv('AWS_ACCESS_KEY_ID', 'S3RVER');
     vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'S3RVER');
-    await backup('--datasets');
+    await backup();
     const ran = await restore('--blobs', `s3://${BUCKET}/restored/`, '-o', 'json');
     expect(ran.exit).toBe(0);
     const keys = await keysIn(bucket);
@@ -254,7 +288,7 @@ describe('a shared directory', () => {
   const marks = () => readdirSync(join(shared(), 'cluster'));
 
   test('gets the blobs of the backup and the mark of the new cluster', async () => {
-    await backup('--datasets');
+    await backup();
     const ran = await restore('--blobs', `dir:${shared()}`, '-o', 'json');
     expect(ran.stderr).toMatch(`--blobs dir:${shared()}`);
     expect(marks()).toEqual([JSON.parse(ran.stdout).clusterId]);
@@ -263,7 +297,7 @@ describe('a shared directory', () => {
   });
 
   test('of a cluster is taken over only on request, and keeps its blobs', async () => {
-    await backup();
+    await backup('--state-only');
     const store = await openFileBlobs(shared(), { owner: 'n1' });
     for (const bytes of [LONG, SHORT, EMPTY]) await store.put(chunksOf(bytes), { stamp: 1, maxBytes: 2 ** 30 });
     await store.marks.add('old');
@@ -272,6 +306,7 @@ describe('a shared directory', () => {
     expect(refused.stderr).toMatch(/belongs to cluster old\. .* add --take-blobs/);
     expect([marks(), existsSync(join(dir, 'data'))]).toEqual([['old'], false]);
     const ran = await restore('--blobs', `dir:${shared()}`, '--take-blobs', '-o', 'json');
+    expect(ran.exit).toBe(0);
     expect(JSON.parse(ran.stdout).data).toEqual({ restored: 0, missing: 0 });
     expect(marks()).toEqual([JSON.parse(ran.stdout).clusterId]);
     await expectBlobs(shared(), [LONG, SHORT, EMPTY]);

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { PROTOCOL } from '../../src/base/protocol.ts';
-import { BackupFile } from '../../src/cli/cluster/blob-archive.ts';
+import { BackupFile } from '../../src/client/backup/blob-archive.ts';
 import { encodeBackup } from '../../src/node/core/backup.ts';
 import { encodeImage, foundingRoster } from '../../src/node/core/membership/roster.ts';
 import { content, hashOf } from '../data/blobs/store/content.ts';
@@ -26,8 +26,9 @@ beforeEach(() => {
 
 async function restore() {
   const ran = await run(['cluster', 'restore', file, '--data-dir', join(dir, 'data'), '-o', 'json']);
-  expect(ran.exit, ran.stderr).toBe(0);
-  return { stderr: ran.stderr, ...JSON.parse(ran.stdout) };
+  const made = JSON.parse(ran.stdout);
+  expect(ran.exit, ran.stderr).toBe(made.data.missing > 0 ? 3 : 0);
+  return { stderr: ran.stderr, ...made };
 }
 
 describe('a backup of a running cluster', () => {
@@ -63,8 +64,13 @@ describe('a backup of a running cluster', () => {
     return client;
   }
 
-  test('has the inputs and outputs of unfinished jobs, and no other blobs', async () => {
-    const ran = await run(['cluster', 'backup', file], { client: cluster() });
+  test('has the data of all jobs and datasets', async () => {
+    expect((await run(['cluster', 'backup', file], { client: cluster() })).exit).toBe(0);
+    expect(await restore()).toMatchObject({ data: { restored: 5, missing: 0 }, incompleteJobs: [] });
+  });
+
+  test('with --no-datasets has the inputs and outputs of unfinished jobs, and no other blobs', async () => {
+    const ran = await run(['cluster', 'backup', file, '--no-datasets'], { client: cluster() });
     expect([ran.exit, ran.stderr]).toEqual([0, '']);
     expect(ran.stdout).toContain('the backup has the 300 B of unfinished jobs');
     const written = await BackupFile.open(file);
@@ -79,7 +85,7 @@ describe('a backup of a running cluster', () => {
         pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
         pen.submit({ id: jobId(3), overseen: true, awaits: 'plan', start: 0, end: 0, ...changes });
       });
-      await run(['cluster', 'backup', file], { client });
+      await run(['cluster', 'backup', file, '--no-datasets'], { client });
       const written = await BackupFile.open(file);
       await written.close();
       expect([...written.blobs.keys()]).toContain(hashOf(DONE_OUTPUT));
@@ -96,7 +102,8 @@ describe('a backup of a running cluster', () => {
   test('names the jobs whose outputs are gone, and the restore fails their points', async () => {
     const client = cluster();
     for (const bytes of [OPEN_OUTPUT, DONE_OUTPUT]) client.blobs.delete(hashOf(bytes));
-    const ran = await run(['cluster', 'backup', file, '--datasets'], { client });
+    const ran = await run(['cluster', 'backup', file], { client });
+    expect(ran.exit).toBe(3);
     const { stderr } = await restore();
     for (const id of [jobId(1), jobId(2)]) {
       expect(ran.stderr).toMatch(new RegExp(`^Job ${id} .* lacks blobs of its outputs\\.$`, 'm'));
@@ -113,12 +120,16 @@ describe('a backup from a data directory', () => {
     }
     return join(dir, 'old');
   }
-  const backup = (from: string) => run(['cluster', 'backup', file, '--from', from, '-o', 'json']);
+  const backup = (from: string, ...flags: readonly string[]) =>
+    run(['cluster', 'backup', file, '--from', from, '-o', 'json', ...flags]);
   const versions = Array.from({ length: PROTOCOL }, (_, at) => `v${at + 1}`);
 
   test.each(versions)('has the whole log, also beyond its commit index: %s', async (version) => {
     const { entries, hardState } = await openGolden(join(GOLDEN, version));
-    const ran = await backup(unpack(JSON.parse(readFileSync(join(GOLDEN, version, 'data.json'), 'utf8'))));
+    const ran = await backup(
+      unpack(JSON.parse(readFileSync(join(GOLDEN, version, 'data.json'), 'utf8'))),
+      '--state-only',
+    );
     expect(ran.exit, ran.stderr).toBe(0);
     const { index, jobs } = JSON.parse(ran.stdout);
     expect([index, index > (hardState?.commit ?? 0)]).toEqual([entries.at(-1)?.index, true]);
@@ -138,6 +149,15 @@ describe('a backup from a data directory', () => {
     expect(JSON.parse(ran.stdout)).toMatchObject({ jobs: then.jobs.length, takenAt: expect.stringMatching(/^20/) });
     const { data, incompleteJobs } = await restore();
     expect([data.restored > 0, data.missing, incompleteJobs]).toEqual([true, 0, []]);
+  });
+
+  test('exits with 3 if the blobs are elsewhere, unless only the state was asked for', async () => {
+    const { files } = JSON.parse(gunzipSync(readFileSync(join(GOLDEN, 'v1/cluster.json.gz'))).toString());
+    const node = join(unpack(files), 'n1');
+    expect((await backup(node)).exit).toBe(0);
+    rmSync(join(node, 'blobs'), { recursive: true });
+    expect(await backup(node)).toMatchObject({ exit: 3, stderr: expect.stringContaining('the backup has no data') });
+    expect((await backup(node, '--state-only')).exit).toBe(0);
   });
 
   test('is refused if the directory has no log', async () => {

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
 import { createPrng } from '../../src/base/prng.ts';
-import { BACKUP_BYTES_MAX } from '../../src/cli/cluster/blob-archive.ts';
+import { BACKUP_BYTES_MAX } from '../../src/client/backup/blob-archive.ts';
 import { encodeBackup } from '../../src/node/core/backup.ts';
 import { decodeImage, encodeImage, foundingRoster } from '../../src/node/core/membership/roster.ts';
 import { openLevelStore } from '../../src/raft/store/level-store.ts';

@@ -107,7 +107,7 @@ test('a done job that was restored without its data is named with the remedies',
   const restored = { points: 0, lacksData: true };
   const job = jobOf({ state: 'done', finishedAt: new Date(NOW).toISOString(), restored });
   client.list = async (options) => (options?.state === 'done' ? [job] : []);
-  const stdout = expect.stringMatching(/lacks its data.\n.*--datasets.*--take-blobs.*--again/);
+  const stdout = expect.stringMatching(/lacks its data.\n.*a backup that has its data.*--take-blobs.*--again/);
   expect(await run(['doctor'], { client })).toMatchObject({ exit: 1, stdout });
 });
 

@@ -57,7 +57,7 @@ test.each<[string, (client: PolarisClient) => Promise<unknown>, string]>([
   ['a query', query, 'http'],
   ['a query with TLS', query, 'https'],
   ['a log', (client) => client.logs('job').next(), 'http'],
-  ['a backup', (client) => client.backup(), 'http'],
+  ['a backup', (client) => client.backup({ stateOnly: true }), 'http'],
   ['a planned submit', (client) => client.submit({ name: 'planned' }), 'http'],
 ])('%s goes to the next node if the first accepts no connection', async (_name, call, scheme) => {
   const node = await silentNode();
@@ -94,7 +94,7 @@ test('a query waits for a node that stops, and refuses new connections', async (
 
 test.each<[string, number, (client: PolarisClient) => Promise<unknown>]>([
   ['a response that keeps arriving may take longer than one attempt', 10, (client) => client.node()],
-  ['a backup that keeps arriving may take longer than its timeout', 80, (client) => client.backup()],
+  ['a backup that keeps arriving may take longer than its timeout', 80, (client) => client.backup({ stateOnly: true })],
 ])('%s', async (_name, seconds, call) => {
   let requests = 0;
   const { url } = await serve((_request, response) => {

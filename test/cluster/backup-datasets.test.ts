@@ -1,6 +1,6 @@
 // @module-tag process
 /**
- * Datasets of a lost cluster: with `--datasets` a backup has their bytes, and every node of the restored cluster reads
+ * Datasets of a lost cluster: a backup has their bytes, and every node of the restored cluster reads
  * them.
  */
 import { writeFileSync } from 'node:fs';
@@ -35,7 +35,7 @@ test('a cluster that is restored from a backup with datasets has all datasets an
   expect((await old.finished(id)).state).toBe('done');
   const before = await readAll(old, 'n2', id);
   const backup = join(old.dir, 'backup');
-  const made = await old.polaris(['cluster', 'backup', backup, '--datasets', '-o', 'json']);
+  const made = await old.polaris(['cluster', 'backup', backup, '-o', 'json']);
   expect([made.exit, made.stderr]).toEqual([0, '']);
   expect(JSON.parse(made.stdout).data).toMatchObject({
     datasets: DATASETS.length,

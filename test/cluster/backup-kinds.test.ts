@@ -1,6 +1,6 @@
 // @module-tag process
 /**
- * A default backup in the middle of jobs with each kind of data. The restored cluster finishes them without repeating
+ * A backup with `--no-datasets` in the middle of jobs with each kind of data. The restored cluster finishes them without repeating
  * what was done.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -114,7 +114,7 @@ async function succeed(fixture: ClusterFixture, ...args: string[]): Promise<stri
   return stdout;
 }
 
-test('a default backup has each kind of data that an unfinished job needs', async () => {
+test('the smallest backup with data has each kind of data that an unfinished job needs', async () => {
   const old = await startCluster(voters(SLOTS, ['n1']));
   const [letters, gate, backup] = ['letters.csv', 'gate', 'backup'].map((name) => join(old.dir, name)) as [
     string,
@@ -138,11 +138,11 @@ test('a default backup has each kind of data that an unfinished job needs', asyn
   const sdk = new PolarisClient({ urls: [old.cluster.url('n1')] });
   for (const [name, id] of ids) {
     await old.cluster.until(name, async () => {
-      const job = tableOf(decodeBackup(await sdk.backup())).job(id);
+      const job = tableOf(decodeBackup(await sdk.backup({ stateOnly: true }))).job(id);
       return job !== undefined && KINDS[name]?.isReady(job) === true ? true : null;
     });
   }
-  await succeed(old, 'cluster', 'backup', backup);
+  await succeed(old, 'cluster', 'backup', backup, '--no-datasets');
   await old.cluster.signal('n1', 'SIGKILL');
   writeFileSync(gate, '');
 

@@ -72,15 +72,16 @@ test('a job completes in a cluster that is recovered from one of three voters', 
 
   const before = fingerprint(survivor);
   const backup = await old.polaris(['cluster', 'backup', file, '--from', survivor]);
-  expect([backup.exit, backup.stderr]).toEqual([0, expect.stringMatching(/ends at index \d+, 20.* is lost\./)]);
+  expect(backup.stderr).toMatch(/ends at index \d+, 20.* is lost\./);
   expect(fingerprint(survivor)).toEqual(before);
 
   const fixture = await prepareCluster([...voters(2, ['r1']), { id: 'n3', role: 'voter', slots: 0, joins: true }]);
   const { cluster } = fixture;
   const place = ['--id', 'r1', '--data-dir', cluster.dataDir('r1'), '--listen', cluster.address('r1')];
   const restored = await fixture.polaris(['cluster', 'restore', file, ...place, '-o', 'json']);
-  expect(restored.exit, restored.stderr).toBe(0);
   const { index, incompleteJobs } = JSON.parse(restored.stdout) as Restored;
+  const exit = incompleteJobs.length > 0 ? 3 : 0;
+  expect([backup.exit, restored.exit], restored.stderr).toEqual([exit, exit]);
   expect(index * EPOCHS_PER_ENTRY).toBeGreaterThan(Math.max(...oldEpochs));
 
   writeFileSync(gate, String(POINTS));
@@ -111,10 +112,14 @@ test('a voter whose blobs are in a shared folder is recovered with that folder',
   const [file, words] = [join(old.dir, 'backup'), join(old.dir, 'words.csv')];
   writeFileSync(words, 'word\none\ntwo\n');
   expect((await old.polaris(['dataset', 'put', 'words', words])).exit).toBe(0);
+  const whole = await old.polaris(['cluster', 'backup', join(old.dir, 'whole')]);
+  expect(whole.exit, whole.stderr).toBe(0);
+  const alone = await old.polaris(['cluster', 'restore', join(old.dir, 'whole'), '--data-dir', join(old.dir, 'alone')]);
+  expect([alone.exit, alone.stdout]).toEqual([0, expect.stringContaining('1 restored, 0 missing')]);
   await old.cluster.signal('n1', 'SIGKILL');
 
   const before = fingerprint(shared);
-  const backup = await old.polaris(['cluster', 'backup', file, '--from', old.cluster.dataDir('n1')]);
+  const backup = await old.polaris(['cluster', 'backup', file, '--from', old.cluster.dataDir('n1'), '--state-only']);
   expect(backup.exit, backup.stderr).toBe(0);
   expect(backup.stdout).toContain(
     "1 dataset, not in this directory; restore with the node's --blobs, and --take-blobs",

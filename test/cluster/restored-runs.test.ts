@@ -22,13 +22,15 @@ test('a repeated run names what the restore means for its job, and the remedy wo
   await old.polarisInProcess(once('--option', 'pauseAfter=2'));
   writeFileSync(input, 'id\n6\n');
   expect((await old.polarisInProcess(nightly())).exit).toBe(0);
-  expect((await old.polaris(['cluster', 'backup', backup])).exit).toBe(0);
+  expect((await old.polaris(['cluster', 'backup', backup, '--no-datasets'])).exit).toBe(0);
   await old.cluster.signal('n1', 'SIGKILL');
 
   const fixture = await prepareCluster(voters(1, ['n1']));
   const { cluster } = fixture;
   const place = ['--id', 'n1', '--data-dir', cluster.dataDir('n1'), '--listen', cluster.address('n1')];
-  expect((await fixture.polaris(['cluster', 'restore', backup, ...place])).stderr).toContain('Without --datasets');
+  expect((await fixture.polaris(['cluster', 'restore', backup, ...place])).stderr).toContain(
+    'written without datasets',
+  );
   cluster.start('n1');
   await cluster.leader();
 
@@ -62,7 +64,7 @@ test('the next run under a name counts the rows that the former cluster may have
   await old.polaris(mails('sent'));
   const { stderr } = await old.polaris(mails('begun', '--option', 'pauseAfter=1'));
   const [begun = 'none'] = /[0-9a-f]{8}-[0-9a-f-]{27}/.exec(stderr) ?? [];
-  expect((await old.polaris(['cluster', 'backup', backup, '--datasets'])).exit).toBe(0);
+  expect((await old.polaris(['cluster', 'backup', backup])).exit).toBe(0);
   await old.cluster.signal('n1', 'SIGKILL');
 
   const fixture = await prepareCluster(voters(1, ['n1']));

@@ -34,7 +34,7 @@ async function stopped(client: PolarisClient, id: string): Promise<JobJson> {
 
 /** Returns the size of the blob. The API does not show that of a state, but a backup has it. */
 async function checkSize(client: PolarisClient, id: string, { limited }: Scene): Promise<number> {
-  const job = tableOf(decodeBackup(await client.backup())).job(id);
+  const job = tableOf(decodeBackup(await client.backup({ stateOnly: true }))).job(id);
   const blobs = { state: job?.master?.state, table: job?.spec.tables?.[0]?.handle, result: job?.result };
   const bytes = blobs[limited?.blob ?? 'result']?.bytes ?? 0;
   assert(bytes >= FULLNESS_MIN * (limited?.bytesMax ?? 0), `its ${limited?.blob} has only ${bytes} bytes`);

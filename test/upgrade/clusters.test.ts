@@ -94,11 +94,12 @@ describe.each(RELEASED_FORMATS)('format %i', (format) => {
     const { cluster, dir } = workload;
     writeFileSync(join(dir, 'backup'), record.backup);
     const settings = ['--id', 'n1', '--listen', cluster.address('n1'), '--data-dir', cluster.dataDir('n1')];
-    await workload.run(PROGRAM, 'cluster', 'restore', 'backup', ...settings);
+    const hasData = format >= FIRST_FULL_FORMAT;
+    const restoring = workload.run(PROGRAM, 'cluster', 'restore', 'backup', ...settings);
+    await (hasData ? restoring : expect(restoring).rejects.toMatchObject({ code: 3 }));
     const client = await start(workload);
     await expectUnchanged(client, idle.done, idle.failed, idle.cancelled);
     await expectSchedule(client, record);
-    const hasData = format >= FIRST_FULL_FORMAT;
     if (hasData) await expectData(client, record);
     if (format >= FIRST_STREAM_FORMAT) await completeStream(client);
     const running = Object.entries(record.running).filter(([name]) => hasData || JOBS[name]?.result === undefined);

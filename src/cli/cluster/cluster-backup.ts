@@ -2,15 +2,20 @@
  * polaris cluster backup FILE|-
  *
  * The state is decoded before it is written, so that a damaged one never replaces an older file. With blobs the file
- * has another format, see `blob-archive.ts`.
+ * has another format, see `client/backup/blob-archive.ts`.
+ *
+ * Invariant: the exit code is 0 only if the file has all the data that the user has not asked to leave out.
  */
 
 import { PolarisError } from '../../base/errors.ts';
 import { refuseWindows } from '../../base/system/platform.ts';
 import type { BlobHash } from '../../base/tables/handle.ts';
+import type { BackupSource, BlobChoice } from '../../client/backup/archive-source.ts';
 import type { Backup, ReferencedBlobs } from '../../node/core/backup.ts';
+import type { LostData } from '../../protocol/api/cluster.ts';
 import {
   ANSWER_OPTIONS,
+  type CliArguments,
   type CliCommand,
   clientOf,
   positionalOf,
@@ -25,17 +30,23 @@ import type { CliIo } from '../terminal/io.ts';
 import { quantity, renderFields } from '../terminal/render.ts';
 import { FILE_ARGUMENT, writeOutput } from '../terminal/table-output.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
-import type { BackupSource, BlobChoice } from './archive-source.ts';
-import { type IncompleteJob, renderIncomplete } from './incomplete-jobs.ts';
+import { EXIT_LACKS_DATA, type IncompleteJob, renderIncomplete, renderIncompleteData } from './incomplete-jobs.ts';
+
+const LACKS_SHARED =
+  'the backup has no data, since this directory has no blobs. If they are safe in the place of --blobs, add --state-only';
 
 export const clusterBackup: CliCommand = {
   command: 'backup <file>',
-  describe: 'Back up the cluster state, plus the data of unfinished jobs, to a file; - is stdout',
+  describe: 'Back up the cluster, with all its data, to a file; - is stdout',
   operands: { file: requiredArgument(FILE_ARGUMENT.describe) },
   options: {
-    datasets: switchOption('Also include all datasets and streams, and the data of finished jobs'),
+    datasets: {
+      type: 'boolean',
+      describe:
+        'Include datasets, streams and the data of finished jobs, which is the default; --no-datasets includes only what unfinished jobs need',
+    },
     'state-only': switchOption('Include no data, not even the code, inputs and outputs of unfinished jobs'),
-    from: valueOption('Read the data directory of a stopped voter, with all its data, instead of a running cluster'),
+    from: valueOption('Read the data directory of a stopped voter instead of a running cluster'),
     ...ANSWER_OPTIONS,
   },
   async run(io, args) {
@@ -43,29 +54,34 @@ export const clusterBackup: CliCommand = {
     if (file === STDOUT_FILE && io.stdout.isTTY === true) {
       throw new PolarisError('USAGE', 'a backup is binary; name a file or redirect stdout');
     }
-    const [isAll, isStateOnly] = [args['datasets'] === true, args['state-only'] === true];
-    if (isAll && isStateOnly) throw new PolarisError('USAGE', 'use either --datasets or --state-only');
+    const extent = extentOf(args);
     const from = textOf(args, 'from');
     if (from !== null) refuseWindows();
     const made =
       from === null
-        ? await writeBackup(io, await clientOf(io, args), file, isAll ? 'all' : isStateOnly ? 'none' : 'unfinished')
-        : await writeFromDirectory(io, from, file, isStateOnly);
+        ? await writeBackup(io, await clientOf(io, args), file, extent)
+        : await writeFromDirectory(io, from, file, extent);
     if (made.missing > 0) {
       const lacking = from === null ? 'no node has' : 'this node does not have';
       io.stderr.write(`polaris: blobs that ${lacking}, and the backup lacks: ${made.missing}\n`);
-      io.stderr.write(renderIncomplete(made.incompleteJobs));
+      io.stderr.write(renderIncompleteData(made.incompleteData) + renderIncomplete(made.incompleteJobs));
     }
-    if (file === STDOUT_FILE) {
-      if (!made.included && made.referenced.bytes.size > 0) io.stderr.write(`polaris: ${dataText(made)}\n`);
-      return 0;
-    }
-    return printAnswer(io, args, jsonOf(file, made), () => renderMade(made));
+    const lacksShared = made.isShared === true && extent !== 'none' && made.referenced.bytes.size > 0;
+    if (lacksShared) io.stderr.write(`polaris: ${LACKS_SHARED}\n`);
+    if (file !== STDOUT_FILE) printAnswer(io, args, jsonOf(file, made), () => renderMade(made));
+    else if (!made.included && made.referenced.bytes.size > 0) io.stderr.write(`polaris: ${dataText(made)}\n`);
+    return made.missing > 0 || lacksShared ? EXIT_LACKS_DATA : 0;
   },
 };
 
 /** Which blobs the file has. */
 type Extent = 'all' | 'unfinished' | 'none';
+
+function extentOf(args: CliArguments): Extent {
+  if (args['state-only'] !== true) return args['datasets'] === false ? 'unfinished' : 'all';
+  if (args['datasets'] === true) throw new PolarisError('USAGE', 'use either --datasets or --state-only');
+  return 'none';
+}
 
 interface Made {
   readonly backup: Backup;
@@ -78,15 +94,16 @@ interface Made {
   readonly chosenBytes: number;
   /** Chosen blobs of which there is no copy. */
   readonly missing: number;
+  readonly incompleteData: readonly LostData[];
   readonly incompleteJobs: readonly IncompleteJob[];
   /** The source has no blobs, since they are in a shared directory or bucket. */
   readonly isShared?: boolean;
 }
 
-async function writeFromDirectory(io: CliIo, directory: string, file: string, isStateOnly: boolean): Promise<Made> {
+async function writeFromDirectory(io: CliIo, directory: string, file: string, extent: Extent): Promise<Made> {
   const { withStoppedNode } = await import('./stopped-node.ts');
   return withStoppedNode(directory, async (node) => {
-    const made = await writeBackup(io, node, file, isStateOnly || !node.hasBlobs ? 'none' : 'all');
+    const made = await writeBackup(io, node, file, node.hasBlobs ? extent : 'none');
     const { index, at } = made.backup;
     const end = `The log of this node ends at index ${index}, ${new Date(at).toISOString()}`;
     io.stderr.write(`${end}. Whatever the other voters acknowledged without it is lost.\n`);
@@ -100,22 +117,21 @@ async function writeFromDirectory(io: CliIo, directory: string, file: string, is
 
 async function writeBackup(io: CliIo, source: BackupSource, file: string, extent: Extent): Promise<Made> {
   // Loaded on demand: the other commands start faster without the state machine.
-  const [{ ArchiveSource, readState }, { referencedBlobs }, { blobsOfUnfinished, incompleteJobs }] = await Promise.all([
-    import('./archive-source.ts'),
+  const [{ ArchiveSource, readState }, { referencedBlobs }, needed] = await Promise.all([
+    import('../../client/backup/archive-source.ts'),
     import('../../node/core/backup.ts'),
     import('./needed-blobs.ts'),
   ]);
   const choices: Record<Extent, BlobChoice> = {
     all: (table) => referencedBlobs(table).bytes,
-    unfinished: blobsOfUnfinished,
+    unfinished: needed.blobsOfUnfinished,
     none: () => new Map(),
   };
   const first = await readState(source, choices[extent]);
   const archive = new ArchiveSource(source, choices[extent], first);
-  const hasBlobs = extent === 'all' || first.chosen.size > 0;
   const view = createTransferView(io, file === STDOUT_FILE ? 'backup' : file, sumOf(first.chosen));
   try {
-    await writeOutput(io, file, hasBlobs ? archive.read(view.show) : [first.bytes]);
+    await writeOutput(io, file, archive.read(view.show));
   } finally {
     view.end(null);
   }
@@ -123,13 +139,14 @@ async function writeBackup(io: CliIo, source: BackupSource, file: string, extent
   const referenced = referencedBlobs(table);
   return {
     backup,
-    bytes: hasBlobs ? archive.bytes : first.bytes.length,
+    bytes: archive.bytes,
     jobs: table.jobCount,
     referenced,
-    included: hasBlobs && chosen.size === referenced.bytes.size,
+    included: extent !== 'none' && chosen.size === referenced.bytes.size,
     chosenBytes: sumOf(chosen),
     missing: archive.missing.size,
-    incompleteJobs: incompleteJobs(table, archive.missing),
+    incompleteData: needed.incompleteData(table, archive.missing),
+    incompleteJobs: needed.incompleteJobs(table, archive.missing),
   };
 }
 
@@ -137,7 +154,8 @@ function sumOf(bytes: ReadonlyMap<BlobHash, number>): number {
   return [...bytes.values()].reduce((sum, each) => sum + each, 0);
 }
 
-function jsonOf(file: string, { backup, bytes, jobs, referenced, included, missing, incompleteJobs }: Made): object {
+function jsonOf(file: string, made: Made): object {
+  const { backup, bytes, jobs, referenced, included, missing, incompleteData, incompleteJobs } = made;
   const { clusterId, index, term, at } = backup;
   const data = {
     datasets: referenced.datasets,
@@ -148,7 +166,17 @@ function jsonOf(file: string, { backup, bytes, jobs, referenced, included, missi
     missing,
   };
   const takenAt = new Date(at).toISOString();
-  return { file, bytes, clusterId, index, term, takenAt, jobs, data, ...(missing > 0 && { incompleteJobs }) };
+  return {
+    file,
+    bytes,
+    clusterId,
+    index,
+    term,
+    takenAt,
+    jobs,
+    data,
+    ...(missing > 0 && { incompleteData, incompleteJobs }),
+  };
 }
 
 function renderMade(made: Made): string {
@@ -175,6 +203,6 @@ function dataText({ referenced, included, chosenBytes, isShared }: Made): string
   const size = dataSize(referenced);
   if (included || referenced.bytes.size === 0) return size;
   if (isShared === true) return `${size}, not in this directory; restore with the node's --blobs, and --take-blobs`;
-  if (chosenBytes === 0) return `${size}, not in the backup; --datasets includes it`;
-  return `${size}; the backup has the ${renderBytes(chosenBytes)} of unfinished jobs, and --datasets includes all`;
+  if (chosenBytes === 0) return `${size}, not in the backup`;
+  return `${size}; the backup has the ${renderBytes(chosenBytes)} of unfinished jobs`;
 }

@@ -28,10 +28,11 @@ import {
   switchOption,
   valueOption,
 } from '../terminal/command.ts';
+import { unreadable } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { renderFields } from '../terminal/render.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';
-import { type IncompleteJob, renderIncomplete } from './incomplete-jobs.ts';
+import { EXIT_LACKS_DATA, type IncompleteJob, renderIncomplete, renderIncompleteData } from './incomplete-jobs.ts';
 import type { NewDataDir } from './new-data-dir.ts';
 
 /** The settings that a restore takes. The same flags start the node afterwards. */
@@ -91,12 +92,12 @@ export const clusterRestore: CliCommand = {
     const { lost, ...made } = await restore(io, file, config, target, args['take-blobs'] === true);
     printAnswer(io, args, made, renderMade);
     if (made.data.missing > 0) io.stderr.write(renderMissing(made, lost, config));
-    io.stderr.write(renderIncomplete(made.incompleteJobs));
+    io.stderr.write(renderIncompleteData(made.incompleteData) + renderIncomplete(made.incompleteJobs));
     io.stderr.write(`The new cluster knows nothing after ${made.takenAt}. ${LATER_WORK}\n`);
     writeNextSteps(io, { ...wanted, id, listen, dataDir }, made.paused - made.incompleteJobs.filter(cannotRun).length);
     if (made.inactiveSchedules > 0) io.stderr.write(INACTIVE_SCHEDULES);
     if (args['above'] === undefined) io.stderr.write(SECOND_RESTORE);
-    return 0;
+    return made.data.missing > 0 ? EXIT_LACKS_DATA : 0;
   },
 };
 
@@ -109,11 +110,11 @@ async function restore(
   takesBlobs: boolean,
 ): Promise<Made & { readonly lost: number }> {
   const [{ BackupFile }, { openRestorer }, { writeNewDataDir }] = await Promise.all([
-    import('./blob-archive.ts'),
+    import('../../client/backup/blob-archive.ts'),
     import('./restored-blobs.ts'),
     import('./new-data-dir.ts'),
   ]);
-  const file = await BackupFile.open(path);
+  const file = await BackupFile.open(path).catch((thrown) => Promise.reject(unreadable(path, thrown)));
   const total = [...file.blobs.values()].reduce((sum, { bytes }) => sum + bytes, 0);
   const view = createTransferView(io, 'datasets', total);
   try {
@@ -179,8 +180,8 @@ function renderMissing({ data, incompleteJobs }: Made, lost: number, { blobs }: 
   if (data.restored === 0 && incompleteJobs.some(isOpen)) {
     return `${head} It has no data, not even that of unfinished jobs.\n${shared}\n`;
   }
-  const remedy = 'Restore a backup that was written with it, or add --again to the commands of those jobs.';
-  return `${head} Without --datasets, a backup leaves out datasets and the data of finished jobs.\n${remedy}\n${shared}\n`;
+  const remedy = 'Restore a backup that has them, or add --again to the commands of those jobs.';
+  return `${head} It was written without datasets and the data of finished jobs.\n${remedy}\n${shared}\n`;
 }
 
 function isOpen({ state }: IncompleteJob): boolean {

@@ -1,8 +1,11 @@
 /**
- * The blobs that each job needs: those of unfinished jobs belong in a backup, and a job that lacks some is named.
+ * The blobs that each job needs: a backup with `--no-datasets` has those of unfinished jobs, and whatever lacks
+ * some is named.
  */
 import type { BlobHash, Handle } from '../../base/tables/handle.ts';
+import type { LostData } from '../../protocol/api/cluster.ts';
 import { jobOfResultName } from '../../protocol/api/job-tables.ts';
+import { ownersOf } from '../../state/blob-owners.ts';
 import type { JobImage } from '../../state/job/job.ts';
 import { handlesOf, JOB_PARTS, type JobPart } from '../../state/job/job-blobs.ts';
 import { isFinished } from '../../state/job/job-lifecycle.ts';
@@ -18,6 +21,11 @@ export function blobsOfUnfinished(table: StateView): ReadonlyMap<BlobHash, numbe
     for (const handle of neededBy(job, JOB_PARTS, table)) bytes.set(handle.hash, handle.bytes);
   }
   return bytes;
+}
+
+/** Returns the datasets, streams and schedules that lack blobs. */
+export function incompleteData(table: StateView, missing: ReadonlySet<BlobHash>): readonly LostData[] {
+  return [...ownersOf(table, missing)].filter(({ kind }) => kind !== 'job');
 }
 
 /**

@@ -16,6 +16,7 @@ import type { LogIndex } from '../../base/types.ts';
 import { type Backup, type RestoreTarget, restoreBatch, tableOf } from '../../node/core/backup.ts';
 import { decodeImage } from '../../node/core/membership/roster.ts';
 import { systemPrng } from '../../node/system-env.ts';
+import type { LostData } from '../../protocol/api/cluster.ts';
 import { openLevelStore } from '../../raft/store/level-store.ts';
 import { makePrivate } from '../../raft/store/private-directory.ts';
 import { syncDirectory } from '../../raft/store/sync-mark.ts';
@@ -24,7 +25,7 @@ import type { StateView } from '../../state/model/views.ts';
 import { decodeState } from '../../state/registries/state-snapshot.ts';
 import type { AbsentBlobs } from '../../state/restored-state.ts';
 import type { IncompleteJob } from './incomplete-jobs.ts';
-import { incompleteJobs } from './needed-blobs.ts';
+import { incompleteData, incompleteJobs } from './needed-blobs.ts';
 
 const UNFINISHED = '.restoring';
 
@@ -35,6 +36,7 @@ export interface NewDataDir {
   readonly inactiveSchedules: number;
   /** The number of blobs that the state refers to and the new cluster lacks. */
   readonly missing: number;
+  readonly incompleteData: readonly LostData[];
   readonly incompleteJobs: readonly IncompleteJob[];
 }
 
@@ -111,6 +113,7 @@ function summaryOf(batch: StoreBatch, before: StateView, { missing }: AbsentBlob
     paused: jobs.filter((job) => job.state === 'paused').length,
     inactiveSchedules: schedules.length,
     missing: missing.size,
+    incompleteData: incompleteData(before, missing),
     incompleteJobs: incompleteJobs(before, missing, jobs),
   };
 }

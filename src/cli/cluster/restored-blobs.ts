@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/failures/expected-errors.ts';
 import type { ClusterId } from '../../base/types.ts';
+import type { BackupFile } from '../../client/backup/blob-archive.ts';
+import { allEnded, groupsOf } from '../../client/backup/blob-groups.ts';
 import { openFileBlobs } from '../../data/blobs/files/file-blobs.ts';
 import type { NodeProcessConfig } from '../../node/config.ts';
 import { badBackup, referencedBlobs } from '../../node/core/backup.ts';
 import { openBlobStore } from '../../node/node-storage.ts';
-import type { BackupFile } from './blob-archive.ts';
-import { allEnded, groupsOf } from './blob-groups.ts';
 import type { NewData } from './new-data-dir.ts';
 
 interface BlobRestorer extends NewData {

@@ -15,6 +15,7 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/failures/expected-errors.ts';
 import { SILENT } from '../../base/logging/logger.ts';
 import type { BlobHash } from '../../base/tables/handle.ts';
+import type { BackupSource } from '../../client/backup/archive-source.ts';
 import { readFileBlobs } from '../../data/blobs/files/file-blobs.ts';
 import { SmallBlobStore } from '../../data/blobs/small/small-blob-store.ts';
 import { SmallCopies } from '../../data/blobs/small/small-copies.ts';
@@ -24,7 +25,6 @@ import { commandOf } from '../../node/core/membership/roster.ts';
 import { systemPrng } from '../../node/system-env.ts';
 import { openLevelStore } from '../../raft/store/level-store.ts';
 import { inlineOutputsIn } from '../../state/commands/table.ts';
-import type { BackupSource } from './archive-source.ts';
 
 const LOCK = 'LOCK';
 

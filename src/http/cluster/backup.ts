@@ -27,7 +27,7 @@ const querySchema = z.strictObject({ start: z.coerce.number().int().min(0).max(B
 export const BACKUP_ROUTES: readonly Route<HttpContext>[] = [
   checkedRoute('GET /v1/cluster/backup', {
     id: 'readBackup',
-    summary: 'Streams a backup of the cluster',
+    summary: 'Streams the state of the cluster without its data. For a whole backup, use `polaris cluster backup`',
     access: withoutMetadata('admin'),
     answer: { 200: { [BYTES_TYPE]: BINARY } },
     /** Contains every write that was acknowledged before the request. A follower streams the leader's answer. */

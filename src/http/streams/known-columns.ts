@@ -59,8 +59,7 @@ export class KnownColumns {
       return (await openFile(this.#context.data.blobStore, handle)).schema;
     } catch (thrown) {
       if (!hasCode(thrown, 'BLOB_MISSING')) throw thrown;
-      const advice =
-        'If they are lost, as after a restore without --datasets, remove it with stream rm and append again';
+      const advice = 'If they are lost, as after a restore without data, remove it with stream rm and append again';
       const detail = `the columns of stream "${name}" are stored with its last rows: ${thrown.detail}. ${advice}`;
       throw new PolarisError('BLOB_MISSING', detail, { cause: thrown });
     }

@@ -156,7 +156,7 @@ function lostWork({ node, commitIndex }: NonNullable<ClusterStatus['lostEntries'
 export function lostDataFinding({ kind, name, blobs }: LostData): Finding {
   const problem = `The ${kind} ${name} has lost data: no member has a copy of ${blobs} of its blobs.`;
   const removal = commandFor(kind === 'job' ? 'job delete' : `${kind} rm`, name);
-  const next = `restore a backup that was taken with --datasets. To accept the loss${kind === 'job' ? ', once the job has ended' : ''}: ${removal}`;
+  const next = `restore a backup that has this data. To accept the loss${kind === 'job' ? ', once the job has ended' : ''}: ${removal}`;
   return finding('data-lost', problem, next);
 }
 

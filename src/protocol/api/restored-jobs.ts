@@ -7,7 +7,7 @@ import type { JobJson } from './jobs.ts';
 import { countText } from './point-names.ts';
 
 export const RESTORE_WITH_DATA =
-  'restore a backup that was written with --datasets; if the old nodes had --blobs, restore with the same --blobs and --take-blobs';
+  'restore a backup that has its data; if the old nodes had --blobs, restore with the same --blobs and --take-blobs';
 
 export function restoredText(points: number): string {
   return `up to ${countText(points, 'point')} may have run before the restore`;

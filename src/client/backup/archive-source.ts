@@ -21,7 +21,7 @@ import { allEnded, groupsOf } from './blob-groups.ts';
 export const ARCHIVE_STATES_MAX = 5;
 
 export interface BackupSource {
-  backup(): Promise<Uint8Array>;
+  backup(options: { readonly stateOnly: true }): Promise<Uint8Array>;
   backupBlob(hash: BlobHash): Promise<{ readonly body: AsyncIterable<Uint8Array> }>;
 }
 
@@ -38,7 +38,7 @@ interface ReadState {
 
 /** @throws PolarisError BAD_BACKUP, and errors of the source */
 export async function readState(source: BackupSource, choose: BlobChoice): Promise<ReadState> {
-  const bytes = await source.backup();
+  const bytes = await source.backup({ stateOnly: true });
   const backup = decodeBackup(bytes);
   const table = tableOf(backup);
   return { bytes, backup, table, chosen: choose(table) };
@@ -60,8 +60,12 @@ export class ArchiveSource {
     this.state = state;
   }
 
-  /** Yields the backup file. `state` and `missing` are final when it ends. @throws PolarisError BAD_BACKUP */
+  /** Yields the backup file, which is the state alone if no blob is chosen. `state` and `missing` are final when it ends. @throws PolarisError BAD_BACKUP */
   async *read(onProgress: (copiedBytes: number) => void): AsyncGenerator<Uint8Array> {
+    if (this.state.chosen.size === 0) {
+      yield this.#counted(this.state.bytes);
+      return;
+    }
     yield this.#counted(archiveHead());
     for (let states = 1; ; states++) {
       const gone = new Set<BlobHash>();

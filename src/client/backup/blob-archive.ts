@@ -16,7 +16,6 @@ import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import type { BlobHash } from '../../base/tables/handle.ts';
 import { MIB } from '../../base/units.ts';
 import { BACKUP_FORMAT_AT, BACKUP_MAGIC, type Backup, badBackup, decodeBackup } from '../../node/core/backup.ts';
-import { unreadable } from '../terminal/file-source.ts';
 
 /** Far larger than any replicated state, and small enough to hold a few copies in memory. Also limits the index. */
 export const BACKUP_BYTES_MAX = 512 * MIB;
@@ -77,7 +76,7 @@ export class BackupFile {
     }
   }
 
-  /** Opens a backup, which the caller must close. @throws PolarisError FILE_FAILED, BAD_BACKUP */
+  /** Opens a backup, which the caller must close. @throws PolarisError BAD_BACKUP, and errors of the file system */
   static async open(path: string): Promise<BackupFile> {
     let file: FileHandle | undefined;
     try {
@@ -89,7 +88,7 @@ export class BackupFile {
       return new BackupFile(file, decodeBackup(await readAt(file, 0, size)), new Map());
     } catch (thrown) {
       await file?.close();
-      throw unreadable(path, thrown);
+      throw thrown;
     }
   }
 
