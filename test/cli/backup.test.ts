@@ -67,7 +67,7 @@ describe('cluster backup', () => {
       term: 4,
       jobs: 2,
       takenAt: '1970-01-01T00:00:02.000Z',
-      data: { datasets: 0, streams: 0, jobs: 0, bytes: 0, included: false, missing: 0 },
+      data: { datasets: 0, streams: 0, jobs: 0, bytes: 0, included: true, missing: 0 },
     });
     expect(readFileSync(file).equals(Buffer.from(bytes))).toBe(true);
     expect(statSync(file).mode & 0o777).toBe(0o600);

@@ -38,7 +38,7 @@ describe('a folder', () => {
     );
   });
 
-  test('is refused if the command or the code needs a file with credentials', async () => {
+  test('is refused if the command or the code needs a file with credentials', { tags: 'process' }, async () => {
     const tree = {
       ...named('.netrc', '.ssh/key', 'key', '.aws/a.js'),
       'f.js': "export { default } from './.aws/a.js'",

@@ -64,7 +64,7 @@ export function hasCredentialName(name: string, place: Place): boolean {
 
 /** Whether the name is that of a credential in any place. This test suits a value that must not be disclosed. */
 export function mayNameCredential(name: string): boolean {
-  return Object.values(NAMES).some((names) => names.test(name)) && !OTHER_NAME.test(name);
+  return (['code', 'setting', 'request'] as const).some((place) => hasCredentialName(name, place));
 }
 
 /** Whether the text is one word with letters and digits. */
