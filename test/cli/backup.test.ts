@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
 import { createPrng } from '../../src/base/prng.ts';
-import { BACKUP_BYTES_MAX } from '../../src/cli/cluster/blob-archive.ts';
+import { BACKUP_BYTES_MAX } from '../../src/client/backup/blob-archive.ts';
 import { encodeBackup } from '../../src/node/core/backup.ts';
 import { decodeImage, encodeImage, foundingRoster } from '../../src/node/core/membership/roster.ts';
 import { openLevelStore } from '../../src/raft/store/level-store.ts';
@@ -67,7 +67,7 @@ describe('cluster backup', () => {
       term: 4,
       jobs: 2,
       takenAt: '1970-01-01T00:00:02.000Z',
-      data: { datasets: 0, streams: 0, jobs: 0, bytes: 0, included: false, missing: 0 },
+      data: { datasets: 0, streams: 0, jobs: 0, bytes: 0, included: true, missing: 0 },
     });
     expect(readFileSync(file).equals(Buffer.from(bytes))).toBe(true);
     expect(statSync(file).mode & 0o777).toBe(0o600);
