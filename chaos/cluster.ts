@@ -8,6 +8,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { accountHeaders } from '../src/base/secrets/account-token.ts';
 import { builtPath } from '../src/base/system/package.ts';
 import { takePorts } from './ports.ts';
 
@@ -123,6 +124,11 @@ export class LocalCluster {
     return this.#member(id).address;
   }
 
+  /** The headers that a node needs to recognize this account. */
+  headers(id: string): Record<string, string> {
+    return accountHeaders(this.address(id));
+  }
+
   dataDir(id: string): string {
     return this.#member(id).dataDir;
   }
@@ -170,9 +176,9 @@ export class LocalCluster {
 
   /** One HTTP request to a node; JSON bodies are parsed. @throws Error if the node cannot be reached */
   async request(id: string, method: string, path: string, body?: unknown, answerMs = ANSWER_MS): Promise<Answer> {
-    const init: RequestInit = { method, signal: AbortSignal.timeout(answerMs) };
+    const init: RequestInit = { method, headers: this.headers(id), signal: AbortSignal.timeout(answerMs) };
     if (body !== undefined) {
-      init.headers = { 'content-type': 'application/json' };
+      init.headers = { ...init.headers, 'content-type': 'application/json' };
       init.body = JSON.stringify(body);
     }
     const response = await fetch(`${this.url(id)}${path}`, init);

@@ -72,8 +72,9 @@ async function run(cluster: LocalCluster, journal: string): Promise<boolean> {
   say(`The job is ${state}${reason === null ? '' : `: ${reason}`}.`);
   if (state !== 'done') return false;
 
-  const headers = { accept: 'application/x-ndjson' };
-  const response = await fetch(`${cluster.url(await cluster.leader())}/v1/jobs/${id}/result`, { headers });
+  const leader = await cluster.leader();
+  const headers = { ...cluster.headers(leader), accept: 'application/x-ndjson' };
+  const response = await fetch(`${cluster.url(leader)}/v1/jobs/${id}/result`, { headers });
   if (!response.ok) throw new Error(`the result cannot be read: ${await response.text()}`);
   const { primes, rows } = JSON.parse(await response.text()) as Result;
   const lines = readFileSync(journal, 'utf8').trimEnd().split('\n');

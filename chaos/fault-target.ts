@@ -179,7 +179,8 @@ export class FaultTarget {
   /** The JSON of an answer with status 200, else null. */
   async ask(id: string, path: string): Promise<unknown> {
     try {
-      const response = await fetch(`${this.cluster.url(id)}${path}`, { signal: AbortSignal.timeout(REQUEST_MS) });
+      const options = { headers: this.cluster.headers(id), signal: AbortSignal.timeout(REQUEST_MS) };
+      const response = await fetch(`${this.cluster.url(id)}${path}`, options);
       return response.status === 200 ? await response.json() : null;
     } catch {
       return null;

@@ -11,7 +11,7 @@ x-node: &node
 
 x-environment: &environment
   POLARIS_PEERS: n1=n1:7070,n2=n2:7070,n3=n3:7070
-  # Any container of this network can run programs.
+  # Any container of this network, and any account of this machine, can run programs.
   POLARIS_INSECURE: "true"
   # A web page could otherwise read the published port, by pointing its own domain at 127.0.0.1.
   POLARIS_CHECK_HOST: "true"

@@ -175,6 +175,10 @@ export const ERRORS = {
     403,
     'The Host header is refused. Without access tokens, a node on loopback or with --check-host accepts only an IP address, localhost, its own name and --allowed-hosts.',
   ),
+  FOREIGN_ACCOUNT: denied(
+    403,
+    'Without access tokens or --insecure, a node serves only its own account and root. Another account, a proxy or Prometheus needs one of the two.',
+  ),
   UNAUTHORIZED: denied(401, 'This cluster requires a valid access token; set POLARIS_TOKEN, or pass --token-file.'),
   FORBIDDEN: denied(403, 'The access token does not allow this; the detail names the role or job type that it lacks.'),
   RATE_LIMITED: unavailable(

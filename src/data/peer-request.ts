@@ -9,6 +9,7 @@ import { type Agent, type ClientRequest, type IncomingMessage, request as sendRe
 import { readAll } from '../base/async/read-all.ts';
 import { ERRORS, errorText, PolarisError } from '../base/errors.ts';
 import { orNull } from '../base/failures/or-null.ts';
+import { accountHeaders } from '../base/secrets/account-token.ts';
 import { splitAddress } from '../base/text/address.ts';
 import type { PeerTransport } from '../base/tls/peer-tls.ts';
 import type { Address, ClusterId } from '../base/types.ts';
@@ -44,7 +45,12 @@ export async function sendToPeer(
 ): Promise<IncomingMessage> {
   const target = splitAddress(peer);
   if (target === null) throw peerFailure(peer, 'not an address');
-  const request = sendRequest({ ...target, ...options, agent });
+  const request = sendRequest({
+    ...target,
+    ...options,
+    headers: { ...options.headers, ...accountHeaders(peer) },
+    agent,
+  });
   const isWhole = typeof body === 'string' || body instanceof Uint8Array;
   if (clusterId !== null) request.setHeader(CLUSTER_HEADER, clusterId);
   if (body)

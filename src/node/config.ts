@@ -249,7 +249,7 @@ export const SETTINGS = {
     kind: 'switch',
     flag: 'insecure',
     defaultText: 'false',
-    text: 'Listen beyond loopback without access tokens or TLS. Without tokens, anyone who reaches the node can run programs',
+    text: 'Admit other accounts, and listen beyond loopback, without access tokens or TLS. Without tokens, anyone who reaches the node can run programs',
   },
   checkHost: {
     kind: 'switch',
@@ -433,6 +433,11 @@ function refuse(detail: string): never {
   throw new PolarisError('USAGE', detail);
 }
 
+/** Whether the node stays on loopback, and keeps the other accounts of its machine out. */
+export function isOfOneAccount({ insecure, tls }: NodeProcessConfig, hasToken: boolean): boolean {
+  return !insecure && !(hasToken && tls?.isOptional === false);
+}
+
 /** Checks limits, and rules for combinations of settings. */
 function checkConfig(config: NodeProcessConfig, { hasToken = false }: NodeHost): void {
   inRange('--slots', config.slots, 0, SLOTS_MAX);
@@ -453,8 +458,7 @@ function checkConfig(config: NodeProcessConfig, { hasToken = false }: NodeHost):
   const ids = config.peers.map((peer) => peer.id);
   if (new Set(ids).size !== ids.length) refuse('--peers has the same id twice');
   if (ids.length > 0 && !ids.includes(config.id)) refuse(`--peers does not include this node, ${config.id}`);
-  const isProtected = hasToken && config.tls !== null && !config.tls.isOptional;
-  if (config.insecure || isProtected) return;
+  if (!isOfOneAccount(config, hasToken)) return;
   const addresses = [config.listen, config.advertise, ...config.peers.map((peer) => peer.address), ...config.join];
   const outside = addresses.find((address) => address !== null && !isLoopback(address));
   if (outside !== undefined) {

@@ -25,6 +25,7 @@ const BACKLOG = 4_096;
 export interface NodePort {
   /** The bound address. If port 0 was requested, it has the port that the system chose. */
   readonly address: Address;
+  readonly number: number;
   readonly load: Load;
   /** Hands the listening socket over to the HTTP server, which must not be listening yet. */
   serve(server: Server): void;
@@ -49,6 +50,7 @@ export async function openPort(listen: Address, id: NodeId, hasTls = false): Pro
   let acceptedCount = 0;
   return {
     address: host.includes(':') ? `[${host}]:${bound.port}` : `${host}:${bound.port}`,
+    number: bound.port,
     load: {
       idleMs: () => performance.nodeTiming.idleTime,
       acceptedCount: () => acceptedCount,

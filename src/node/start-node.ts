@@ -20,6 +20,7 @@ import { CredentialStore } from '../base/tls/credentials.ts';
 import { PeerTls } from '../base/tls/peer-tls.ts';
 import type { Address } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
+import { openAccountGate } from '../http/access/account-gate.ts';
 import { checkScheduled } from '../http/jobs/type-check.ts';
 import { LiveState } from '../http/live/live-state.ts';
 import { NodeMetrics } from '../http/metrics/node-metrics.ts';
@@ -39,7 +40,7 @@ import { loadTypes } from '../worker/jobhost/node/type-loader.ts';
 import { retryTypes } from '../worker/jobhost/node/type-retries.ts';
 import { announcePriority } from '../worker/jobhost/protocol/priority.ts';
 import { OutputStore } from '../worker/output/output-store.ts';
-import type { NodeProcessConfig } from './config.ts';
+import { isOfOneAccount, type NodeProcessConfig } from './config.ts';
 import { Node } from './core/node.ts';
 import { loadingState } from './core/replica/replica.ts';
 import type { DataDir } from './data-dir.ts';
@@ -118,10 +119,20 @@ export async function startNode(
   const address = config.advertise ?? port.address;
   // Publish the port, so that hooks and `http` jobs refuse to call their own node. A private node is already protected
   // by its secret.
-  if (owner === undefined) process.env[NODE_PORT_VARIABLE] = String(splitAddress(port.address)?.port);
+  if (owner === undefined) process.env[NODE_PORT_VARIABLE] = String(port.number);
+  const checksAccounts = owner === undefined && isOfOneAccount(config, firstTokenHash !== null);
+  const accounts = checksAccounts ? openAccountGate(port.number) : undefined;
   announcePriority(owner === undefined ? slots : null);
   const ownWorkers = owner?.expectsWorkers && new WeakSet<Socket>();
-  const network = createPeers({ log, prng: systemPrng, address, tls, rejectUpgrade: endWith, onlyFrom: ownWorkers });
+  const network = createPeers({
+    log,
+    prng: systemPrng,
+    address,
+    tls,
+    accounts: tls?.isOptional === false ? undefined : accounts,
+    rejectUpgrade: endWith,
+    onlyFrom: ownWorkers,
+  });
   const printed = new OutputStore({ directory: resolve(dataDir, 'output'), log });
   const shared = { slots, dataDir, log, hostEntry: HOST_ENTRY, nodeId: id, output: printed, takesCode, localCwd };
   const executor = createExecutor({
@@ -199,6 +210,7 @@ export async function startNode(
     live,
     output: printed,
     firstTokenHash,
+    accounts,
     earlierNode,
     ...hostRule(config),
     ...(owner !== undefined && { ownerSecret: owner.secret, ownWorkers, hasAllOutput: true }),

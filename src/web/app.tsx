@@ -16,7 +16,7 @@ import { chosenNamespace, REPORT, send } from './data/request.ts';
 import { Keys } from './parts/keys.tsx';
 import { Empty } from './parts/notes.tsx';
 import { clock } from './text/times.ts';
-import { TokenForm } from './views/access.tsx';
+import { ACCOUNT_TOKEN_FILE, TokenForm } from './views/access.tsx';
 import { Cluster } from './views/cluster.tsx';
 import { Data } from './views/data.tsx';
 import { Events } from './views/events.tsx';
@@ -89,8 +89,12 @@ function Live(): JSX.Element {
               Open the address that <code>polaris run</code> has printed last.
             </p>
           </Empty>
+        ) : error?.code === 'FOREIGN_ACCOUNT' ? (
+          <Empty title="This node belongs to another account">
+            <p>{error.message}</p>
+          </Empty>
         ) : isRefused ? (
-          <TokenForm />
+          <TokenForm isOfAccount={error.message.includes(ACCOUNT_TOKEN_FILE)} />
         ) : data === null && error === null ? null : (
           <View place={place} />
         )}

@@ -30,6 +30,10 @@ declare module 'vitest' {
 
 export const PID_NAMESPACE = ['--pid', '--fork', '--kill-child', '--mount-proc'];
 export const WITHOUT_PROC = join(import.meta.dirname, '../../.ci/without-proc');
+export const NOBODY_UID = 65_534;
+/** Runs a command under an account that every Linux has. */
+export const AS_NOBODY = ['setpriv', `--reuid=${NOBODY_UID}`, `--regid=${NOBODY_UID}`, '--clear-groups'] as const;
+const MANIFEST = join(import.meta.dirname, '../../package.json');
 export const CPU_GROUPS = '/sys/fs/cgroup/cpu';
 export const PANDAS_PYTHON = process.env['PYTHON'] ?? 'python3';
 const findsAll = (...modules: readonly string[]): string =>
@@ -108,6 +112,12 @@ const REQUIREMENTS = {
     isMet: () => works(WITHOUT_PROC, '--without-ps', 'true'),
     hint: 'the right to run .ci/without-proc',
   },
+  'second account': {
+    isMet: () =>
+      process.platform === 'linux' &&
+      works(...AS_NOBODY, process.execPath, '-e', `require(${JSON.stringify(MANIFEST)})`),
+    hint: 'as root on Linux, with setpriv, and a Node.js and a clone that `nobody` can read',
+  },
   'process list': { isMet: canSeeOthers, hint: 'a /proc or a ps that shows other processes' },
   ps: { isMet: () => works('/bin/ps', '-p', String(process.ppid)), hint: 'that shows other processes' },
   setsid: { isMet: () => areInstalled('setsid') },
@@ -142,7 +152,7 @@ export type Need = keyof typeof REQUIREMENTS;
 const OF_MACHINE: readonly Need[] = [
   ...(['strace', 'strace -p', 'mount', 'loop device', 'unshare', 'namespaces', 'cgroup v1', 'hidden /proc'] as const),
   ...(['Linux', '/proc', 'process list', 'ps', 'autogroups', 'I/O accounting', 'counted writes', '::1'] as const),
-  ...(['two cores', 'portable Node.js'] as const),
+  ...(['two cores', 'portable Node.js', 'second account'] as const),
 ];
 
 export const isNeed = (name: string): name is Need => Object.hasOwn(REQUIREMENTS, name);

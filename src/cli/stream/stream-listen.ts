@@ -33,7 +33,7 @@ const CONNECTIONS_MAX = 1_024;
 /** A sender is disconnected if it leaves this much unread: the acknowledgements of a few thousand groups. */
 const UNREAD_BYTES_MAX = 64 * KIB;
 /** After these errors no connection can add rows. */
-const FINAL = ['STREAM_SEALED', 'NAME_TAKEN', 'UNAUTHORIZED', 'FORBIDDEN'] as const;
+const FINAL = ['STREAM_SEALED', 'NAME_TAKEN', 'UNAUTHORIZED', 'FORBIDDEN', 'FOREIGN_ACCOUNT'] as const;
 
 const { sheet: _, ...ROW_OPTIONS } = READING_OPTIONS;
 

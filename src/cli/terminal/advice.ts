@@ -37,6 +37,7 @@ export const ADVICE: { readonly [code in ErrorCode]?: string } = {
   TIMED_OUT: 'Look at its state before you repeat it: it may still complete.',
   NOT_LOOPBACK: 'Set up TLS and POLARIS_AUTH_TOKEN, or add --insecure.',
   FOREIGN_HOST: 'Use the IP address of the node, or start it with this name in --allowed-hosts.',
+  FOREIGN_ACCOUNT: 'Run the command under the account of the node, or name a node of your own with --url.',
   UNAUTHORIZED: 'Set POLARIS_TOKEN to a valid access token, or pass --token-file.',
   FORBIDDEN: 'Ask an administrator for a token that allows this.',
   RATE_LIMITED: TRY_AGAIN,

@@ -11,6 +11,7 @@ import {
   request,
 } from 'node:http';
 import { WORKERS_MAX } from '../../base/limits.ts';
+import { accountHeaders } from '../../base/secrets/account-token.ts';
 import { isLoopback } from '../../base/text/address.ts';
 import { limitConnecting } from '../../base/tls/connected.ts';
 import { endWithPeer } from '../../base/tls/silent-peer.ts';
@@ -143,9 +144,10 @@ export function openRequest(node: Endpoint, path: string, wanted: RequestOptions
   const { tls, token, namespace } = node;
   const url = `${node.url}${namespace === undefined ? path : pathIn(namespace, path)}`;
   const authorization = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const options = { ...wanted, headers: { ...(wanted.headers as OutgoingHttpHeaders), ...authorization } };
   const { hostname } = new URL(node.url);
-  const outgoing = requestTo(url, { ...options, ...(url.startsWith('https:') && tls) }, isLoopback(`${hostname}:1`));
+  const address = `${hostname}:1`;
+  const headers = { ...(wanted.headers as OutgoingHttpHeaders), ...authorization, ...accountHeaders(address) };
+  const outgoing = requestTo(url, { ...wanted, headers, ...(url.startsWith('https:') && tls) }, isLoopback(address));
   return outgoing.once('socket', (socket) => limitConnecting(socket, hostname));
 }
 

@@ -5,6 +5,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswordsInJson } from '../../base/text/passwords.ts';
+import { CLUSTER_HEADER } from '../../data/peer-request.ts';
 import type { TokenJson } from '../../protocol/api/tokens.ts';
 import type { Role } from '../../state/access/token.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
@@ -12,8 +13,9 @@ import { takeNamespace } from '../namespaces/choice.ts';
 import type { HttpContext } from '../request/context.ts';
 import { checkHost } from '../request/origin.ts';
 import { checkPeer, isFromPeer } from '../request/peers.ts';
-import { noteToken, tokenOf } from '../request/requester.ts';
+import { CLIENT_HEADER, noteToken, tokenOf } from '../request/requester.ts';
 import type { Access } from '../route/route.ts';
+import { checkClientAccount, nodeAccountRefusal } from './account-checks.ts';
 import { checkJobTypes } from './job-types.ts';
 import { OpenRequests } from './open-requests.ts';
 import { RequestRates } from './request-rates.ts';
@@ -61,13 +63,15 @@ export class AccessGuard {
   /**
    * Authorizes a request before its body is read.
    *
-   * @throws PolarisError UNAUTHORIZED, FORBIDDEN, RATE_LIMITED, FOREIGN_HOST, NO_LEADER; as `checkPeer`
+   * @throws PolarisError UNAUTHORIZED, FORBIDDEN, RATE_LIMITED, FOREIGN_HOST, FOREIGN_ACCOUNT, NO_LEADER; as `checkPeer`
    */
   async admit(request: FastifyRequest, reply: FastifyReply): Promise<void> {
     const access = accessOf(request);
     if (access === undefined || access.role === 'none') return;
-    if (access.role === 'node') return checkPeer(this.#context, request);
+    if (access.role === 'node') return this.#admitNode(request);
     const { required, token } = await this.#finder.find(request);
+    if (required) await this.#dropNodeClaims(request);
+    else await checkClientAccount(this.#context, request.raw);
     if (!required && this.#context.isLocal === true) checkHost(request.headers, this.#context);
     const need = {
       role: access.role,
@@ -82,6 +86,19 @@ export class AccessGuard {
       noteToken(request, token);
     }
     this.#open.add(reply, token, (present) => refusalOf(present, need));
+  }
+
+  async #admitNode(request: FastifyRequest): Promise<void> {
+    const refusal = await nodeAccountRefusal(this.#context, request.raw);
+    if (refusal !== null) throw refusal;
+    checkPeer(this.#context, request);
+  }
+
+  /** A client of another account could pose as a forwarding node, to evade its rate or to fake its audited address. */
+  async #dropNodeClaims({ raw }: FastifyRequest): Promise<void> {
+    const claims = [CLUSTER_HEADER, CLIENT_HEADER].filter((name) => raw.headers[name] !== undefined);
+    if (claims.length === 0 || (await nodeAccountRefusal(this.#context, raw)) === null) return;
+    for (const name of claims) delete raw.headers[name];
   }
 
   /** The namespace that the handler sees. */

@@ -13,6 +13,7 @@ import { TOKEN_COOKIE } from '../../protocol/api/tokens.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import { objectBody } from '../route/body.ts';
 import { checkedRoute, PUBLIC, type Route, rawRoute } from '../route/route.ts';
+import { checkClientAccount } from './account-checks.ts';
 import { SECRET_LENGTH_MAX } from './secret.ts';
 import type { FinderContext } from './token-finder.ts';
 
@@ -34,7 +35,11 @@ export const OWN_TOKEN_ROUTES: readonly Route<FinderContext>[] = [
     access: PUBLIC,
     answer: 'AccessJson',
     errors: ['UNAUTHORIZED'],
-    handle: async ({ context: { finder }, request, reply }) => reply.send(await finder.findAnew(request)),
+    async handle({ context, request, reply }) {
+      const access = await context.finder.findAnew(request);
+      if (!access.required) await checkClientAccount(context, request.raw);
+      return reply.send(access);
+    },
   }),
   checkedRoute('POST /v1/access/cookie', {
     id: 'setCookie',
@@ -49,11 +54,14 @@ export const OWN_TOKEN_ROUTES: readonly Route<FinderContext>[] = [
      *
      * @throws PolarisError UNAUTHORIZED, BAD_REQUEST
      */
-    async handle({ context: { finder }, request, reply, body: { token: secret } }) {
-      const access = await finder.find({ headers: { authorization: `Bearer ${secret}` } });
-      // A cluster without tokens has no use for a secret.
-      if (access.token === null) return reply.send(access);
-      const { expiresAt } = access.token;
+    async handle({ context, request, reply, body: { token: secret } }) {
+      const authorization = `Bearer ${secret}`;
+      request.raw.headers.authorization = authorization;
+      const access = await context.finder.find({ headers: { authorization } });
+      if (!access.required) await checkClientAccount(context, request.raw);
+      // A cluster without tokens has no use for a secret, except for the account token.
+      if (access.token === null && context.accounts?.needsToken !== true) return reply.send(access);
+      const expiresAt = access.token?.expiresAt ?? null;
       const leftSeconds = expiresAt === null ? KEPT_SECONDS : Math.ceil((Date.parse(expiresAt) - Date.now()) / 1_000);
       const seconds = Math.max(0, Math.min(KEPT_SECONDS, leftSeconds));
       return reply.header('set-cookie', cookieOf(request, encodeURIComponent(secret), seconds)).send(access);

@@ -14,6 +14,7 @@ import type { TableLimits } from '../../data/table-limits.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { DiskWatch } from '../../raft/store/disk-watch.ts';
 import type { Planner } from '../../worker/jobhost/masters/master-planner.ts';
+import type { AccountGate } from '../access/account-gate.ts';
 import type { LiveState } from '../live/live-state.ts';
 import { type LeaderAgents, leaderAgents } from './leader-agents.ts';
 
@@ -36,6 +37,8 @@ export interface HttpContext {
   readonly hasAllOutput?: boolean;
   /** If set, the node is that of a local run, and answers only requests that have this secret. */
   readonly ownerSecret?: string | undefined;
+  /** Absent if the node trusts all accounts of its machine, or has other means to keep them out. */
+  readonly accounts?: AccountGate | undefined;
   /** Further names of the node, in lower case. */
   readonly allowedHosts?: readonly string[];
   /** HTTP agents for requests to other nodes. The default agents use no TLS. */

@@ -27,10 +27,11 @@ export function leaderAgents(agent = (options: AgentOptions): Agent => new Agent
     // connection just as a write is sent on it would make the outcome unknown, so it closes others first
     // (connection-limiter.ts).
     usual: agent({ keepAlive: true, maxSockets: FORWARDS_MAX, maxFreeSockets: FORWARDS_MAX }),
-    plan: agent({ keepAlive: false, maxSockets: FORWARDS_MAX }),
+    // A leader without tokens looks up the account of each new connection, which takes milliseconds.
+    plan: agent({ keepAlive: true, maxSockets: FORWARDS_MAX }),
     // An idle runner claims about once a second, and a claim whose connection breaks is sent again.
     claim: agent({ keepAlive: true, maxSockets: totalOf(CLAIMS_WAITING_MAX) }),
-    result: agent({ keepAlive: false, maxSockets: totalOf(RESULTS_RELAYED_MAX) }),
+    result: agent({ keepAlive: true, maxSockets: totalOf(RESULTS_RELAYED_MAX) }),
     peer: withConnectLimit(agent({ keepAlive: false, maxSockets: totalOf(OUTPUT_READERS_MAX) })),
     events: agent({ keepAlive: false, maxSockets: totalOf(EVENT_STREAMS_MAX) }),
   };

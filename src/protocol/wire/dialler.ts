@@ -8,6 +8,7 @@ import type { connect, Socket, TcpNetConnectOpts } from 'node:net';
 import { type ClientOptions, WebSocket } from 'ws';
 import * as limits from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
+import { accountHeaders } from '../../base/secrets/account-token.ts';
 import type { PeerTransport } from '../../base/tls/peer-tls.ts';
 import type { Address } from '../../base/types.ts';
 
@@ -39,6 +40,7 @@ export function openSocket(path: string, { address, tls, opened }: SocketOptions
   try {
     webSocket = new WebSocket(`ws://${address}${path}`, {
       ...SOCKET_OPTIONS,
+      headers: accountHeaders(address),
       handshakeTimeout: limits.HELLO_TIMEOUT_MS,
       // Masks protect old proxies from browsers. Between nodes a mask of zeros is enough, and costs nothing.
       generateMask: (mask) => mask.fill(0),

@@ -46,6 +46,14 @@ const USES = new Map<string | undefined, SocketUse>([
   [HEARTBEAT_PATH, 'heartbeats'],
 ]);
 
+/** Decides by their accounts which nodes of this machine are trusted. Each method resolves with null for those. */
+export interface NodeAccounts {
+  /** Judges a node that has connected to this one. */
+  nodeRefusal(request: Pick<IncomingMessage, 'headers' | 'socket'>): Promise<PolarisError | null>;
+  /** Judges a node that this one has dialled, since any account can take the port of a node that is down. */
+  listenerRefusal(socket: Socket): Promise<PolarisError | null>;
+}
+
 export interface PeersOptions {
   readonly log: Logger;
   readonly prng: Prng;
@@ -55,6 +63,8 @@ export interface PeersOptions {
   readonly rejectUpgrade?: (socket: Duplex, error: PolarisError) => void;
   /** Connects to other nodes and authenticates them. Null or absent without TLS. */
   readonly tls?: PeerTransport | null;
+  /** Absent if TLS authenticates the nodes, or if all accounts are trusted. */
+  readonly accounts?: NodeAccounts | undefined;
   /** If given, only these sockets may upgrade. */
   readonly onlyFrom?: WeakSet<object> | undefined;
 }
@@ -81,6 +91,8 @@ export class Peers implements Network, ConnectionEvents {
   readonly #servers: Server[] = [];
   /** Nodes whose queue is full: only the first dropped message is logged. */
   readonly #congested = new Set<NodeId>();
+  /** Accepted connections whose account is being looked up. */
+  #unjudgedCount = 0;
   #handler: NetworkHandler | null = null;
   /** All connections share this timer, since separate ones would each wake an idle node. */
   #silenceTimer: NodeJS.Timeout | undefined;
@@ -314,10 +326,20 @@ export class Peers implements Network, ConnectionEvents {
       return this.#rejectUpgrade(socket, 'OVERLOADED', 'too many connections have not sent a hello yet');
     }
     const address = `${request.socket.remoteAddress}:${request.socket.remotePort}`;
-    const refusal = this.#options.tls?.refusal(request) ?? null;
-    this.#acceptor.handleUpgrade(request, socket, head, (webSocket) => {
-      if (refusal === null) this.#adopt('accepted', channel, address, webSocket, request.socket);
-      else this.#turnAway(webSocket, refusal);
+    const answer = (refusal: PolarisError | null): void =>
+      this.#acceptor.handleUpgrade(request, socket, head, (webSocket) => {
+        if (refusal === null) this.#adopt('accepted', channel, address, webSocket, request.socket);
+        else this.#turnAway(webSocket, refusal);
+      });
+    const { tls, accounts } = this.#options;
+    const refusal = tls?.refusal(request) ?? null;
+    if (refusal !== null || accounts === undefined) return answer(refusal);
+    // Node has removed its own listener from this socket; without one, a reset would end the process.
+    socket.on('error', () => {});
+    this.#unjudgedCount += 1;
+    void accounts.nodeRefusal(request).then((foreign) => {
+      this.#unjudgedCount -= 1;
+      answer(foreign);
     });
   };
 
@@ -343,8 +365,27 @@ export class Peers implements Network, ConnectionEvents {
     return {
       address,
       tls: this.#options.tls ?? null,
-      opened: (webSocket, socket) => this.#adopt('dialled', channel, address, webSocket, socket),
+      opened: (webSocket, socket) => this.#dialled(channel, address, webSocket, socket),
     };
+  }
+
+  /** No frame is sent or read before the listener's account is known. */
+  #dialled(channel: SocketUse, address: Address, webSocket: WebSocket, socket: Socket): void {
+    const { accounts } = this.#options;
+    if (accounts === undefined) return this.#adopt('dialled', channel, address, webSocket, socket);
+    webSocket.pause();
+    void accounts.listenerRefusal(socket).then((refusal) => {
+      if (webSocket.readyState !== webSocket.OPEN) return webSocket.terminate();
+      if (refusal === null) {
+        this.#adopt('dialled', channel, address, webSocket, socket);
+        return webSocket.resume();
+      }
+      webSocket.terminate();
+      // The other node has ended meanwhile.
+      if (refusal.code === 'UNREACHABLE') return;
+      this.#log.warn({ address, code: refusal.code, detail: refusal.detail }, 'peer-refused');
+      this.#diallers.get(address)?.slowDown();
+    });
   }
 
   #adopt(direction: Direction, channel: SocketUse, address: Address, webSocket: WebSocket, socket: Socket): void {
@@ -354,7 +395,7 @@ export class Peers implements Network, ConnectionEvents {
   }
 
   #pendingCount(): number {
-    let pendingCount = this.#turnedAway.size;
+    let pendingCount = this.#turnedAway.size + this.#unjudgedCount;
     for (const { direction, open } of this.#connections) if (direction === 'accepted' && !open) pendingCount += 1;
     return pendingCount;
   }

@@ -8,7 +8,10 @@ import { refresh } from '../data/feeds.ts';
 import { send } from '../data/request.ts';
 import { useRequest } from '../data/use-request.ts';
 
-export function TokenForm(): JSX.Element {
+/** As in base/secrets/account-token.ts, which a browser cannot load. */
+export const ACCOUNT_TOKEN_FILE = '~/.local/state/polaris/token';
+
+export function TokenForm({ isOfAccount }: { readonly isOfAccount: boolean }): JSX.Element {
   const [token, setToken] = useState('');
   const { error, start } = useRequest(() =>
     send('v1/access/cookie', { method: 'POST', body: { token: token.trim() } }).then(refresh),
@@ -16,10 +19,16 @@ export function TokenForm(): JSX.Element {
   return (
     <form class="token" onSubmit={start}>
       <h1>This cluster needs an access token</h1>
-      <p>
-        An administrator makes one with <code>polaris token create NAME --role read</code>. This browser keeps it until
-        you sign out.
-      </p>
+      {isOfAccount ? (
+        <p>
+          The account that runs this node has it in <code>{ACCOUNT_TOKEN_FILE}</code>.
+        </p>
+      ) : (
+        <p>
+          An administrator makes one with <code>polaris token create NAME --role read</code>. This browser keeps it
+          until you sign out.
+        </p>
+      )}
       <label class="field">
         <span>Access token</span>
         <input

@@ -18,6 +18,7 @@ import time
 import urllib.parse
 from typing import IO, Any, Callable, Iterable, Mapping, Sequence, TypeVar
 
+from ._account_token import account_headers
 from ._connection import Connection, Patience, Silence
 from ._end_check import EndCheck, end_check
 from ._node_order import NodeOrder
@@ -264,7 +265,7 @@ class Nodes:
         connection = kept or self._connect(node, timeout)
         try:
             patience = connection.patience = Patience(timeout, probes)
-            connection.request(method, f"{node.path}{target}", data, dict(headers))
+            connection.request(method, f"{node.path}{target}", data, {**headers, **account_headers(node.hostname)})
             response = connection.getresponse()
             # The node has acknowledged the request, so TCP keep-alive takes over.
             patience.probes = False
