@@ -12,6 +12,7 @@ import { FakeNode, listen } from '../fake-node.ts';
 import { bearer, putToken } from './fixtures.ts';
 
 const [OWN_UID, OTHER_UID] = [1000, 1001];
+const CLUSTER_ID = '2184575e-d25c-4a9c-8965-ebd802731ff9';
 
 function serve(accounts: AccountGate, node = new FakeNode()) {
   const app = createHttpServer({ api: node, log: SILENT, prng: createPrng(1), accounts });
@@ -54,9 +55,9 @@ describe('where the system tells the account', () => {
   });
 
   test('a token admits another account as a client, but not as a node', async () => {
-    const node = new FakeNode();
+    const node = Object.assign(new FakeNode(), { clusterId: CLUSTER_ID });
     putToken(node.pen, 'admin');
-    const headers = { ...bearer('admin'), 'polaris-cluster': String(node.status().id) };
+    const headers = { ...bearer('admin'), 'polaris-cluster': CLUSTER_ID };
     const asNode = { method: 'POST', url: '/data/first-token', headers, payload: {} } as const;
     const app = serve(gateFor(OTHER_UID), node);
     expect((await app.inject({ url: '/v1/jobs', headers })).statusCode).toBe(200);
@@ -68,11 +69,11 @@ describe('where the system tells the account', () => {
     ['another account cannot', OTHER_UID, 429],
     ["the node's account can", OWN_UID, 200],
   ])('%s forward requests that were counted elsewhere', async (_, uid, status) => {
-    const node = new FakeNode();
+    const node = Object.assign(new FakeNode(), { clusterId: CLUSTER_ID });
     putToken(node.pen, 'admin');
     putToken(node.pen, 'slow', { role: 'read', requestsPerSecond: 1 });
     const app = serve(gateFor(uid), node);
-    const headers = { ...bearer('slow'), 'polaris-cluster': String(node.status().id) };
+    const headers = { ...bearer('slow'), 'polaris-cluster': CLUSTER_ID };
     const answers = await Promise.all(Array.from({ length: 20 }, () => app.inject({ url: '/v1/jobs', headers })));
     expect(Math.max(...answers.map(({ statusCode }) => statusCode))).toBe(status);
   });
