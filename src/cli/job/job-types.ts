@@ -83,7 +83,9 @@ async function typesOf(io: CliIo, args: CliArguments): Promise<readonly JobTypeJ
   try {
     return await (await connect(io, settings)).jobTypes(isGuess ? { timeoutMs: DEFAULT_NODE_MS } : {});
   } catch (thrown) {
-    if (!(thrown instanceof PolarisError) || !thrown.row.retry) throw thrown;
+    if (!(thrown instanceof PolarisError)) throw thrown;
+    // The default port may belong to a node of another account.
+    if (!thrown.row.retry && !(isGuess && thrown.code === 'FOREIGN_ACCOUNT')) throw thrown;
     const isWorthSaying = !isGuess || thrown.code !== 'UNREACHABLE';
     if (isWorthSaying) warn(io, `only the bundled job types are known: ${thrown.detail}`);
     return bundledTypes();

@@ -20,7 +20,7 @@ import {
   readAccountToken,
 } from '../../base/secrets/account-token.ts';
 import { SocketOwners } from '../../base/system/socket-owners.ts';
-import type { NodeAccounts } from '../../protocol/wire/peers.ts';
+import type { AccountGate } from '../request/context.ts';
 import { isSameSecret } from './secret.ts';
 
 const ROOT_UID = 0;
@@ -31,13 +31,6 @@ const CLIENT_WAYS =
 const NODE_WAYS = 'run all nodes under one account, or start them all with TLS or --insecure';
 
 type Arrival = Pick<IncomingMessage, 'headers' | 'socket'>;
-
-export interface AccountGate extends NodeAccounts {
-  /** Whether requests prove their account by the account token. */
-  readonly needsToken: boolean;
-  /** Why a client is not served while the cluster has no access tokens; null if it is. */
-  clientRefusal(request: Arrival): Promise<PolarisError | null>;
-}
 
 /**
  * Returns the gate that this system allows, for the node that listens on `port`.

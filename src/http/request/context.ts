@@ -1,7 +1,9 @@
 /**
  * What the handlers of routes get from their node.
  */
+import type { IncomingMessage } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { PolarisError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logging/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { PeerTls } from '../../base/tls/peer-tls.ts';
@@ -12,9 +14,9 @@ import type { PieceCache } from '../../data/blobs/store/piece-cache.ts';
 import type { PeerSender } from '../../data/peer-request.ts';
 import type { TableLimits } from '../../data/table-limits.ts';
 import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import type { NodeAccounts } from '../../protocol/wire/peers.ts';
 import type { DiskWatch } from '../../raft/store/disk-watch.ts';
 import type { Planner } from '../../worker/jobhost/masters/master-planner.ts';
-import type { AccountGate } from '../access/account-gate.ts';
 import type { LiveState } from '../live/live-state.ts';
 import { type LeaderAgents, leaderAgents } from './leader-agents.ts';
 
@@ -49,6 +51,14 @@ export interface HttpContext {
   readonly earlierNode?: (() => EarlierNode | null) | undefined;
   /** Stores `ID.result` of another run of the folder as a dataset of that name. Returns false if no run has the job. */
   readonly importResult?: ((name: string) => Promise<boolean>) | undefined;
+}
+
+/** Keeps the other accounts of the machine out (access/account-gate.ts). */
+export interface AccountGate extends NodeAccounts {
+  /** Whether requests prove their account by the account token. */
+  readonly needsToken: boolean;
+  /** Why a client is not served while the cluster has no access tokens; null if it is. */
+  clientRefusal(request: IncomingMessage): Promise<PolarisError | null>;
 }
 
 /** One request, with its reply and the context of its namespace. */
