@@ -41,11 +41,6 @@ function clientOf({ cluster }: ClusterFixture, id: string, token?: string): Pola
   return new PolarisClient({ urls: [cluster.url(id)], token, timeoutMs: 120_000 });
 }
 
-async function untilReady({ cluster }: ClusterFixture, id: string): Promise<void> {
-  const isReady = async () => (await cluster.request(id, 'GET', '/readyz').catch(() => null))?.status === 200;
-  await cluster.until(`${id} to be ready`, async () => (await isReady()) || null);
-}
-
 test('another account gets only the health checks, until it has a token', needs('second account'), async () => {
   const fixture = await startCluster(voters(1, ['n1']));
   const url = fixture.cluster.url('n1');
@@ -59,7 +54,8 @@ test('--insecure admits the clients and the workers of another account', needs('
   const fixture = await prepareCluster([...voters(0, ['n1']), worker('w1', 1)], ['--insecure']);
   fixture.cluster.start('n1');
   startAsNobody(fixture, 'w1');
-  await untilReady(fixture, 'w1');
+  await fixture.cluster.leader();
+  await fixture.joined('w1');
   expect(await statusesOfNobody(fixture.cluster.url('n1'), ['/v1/jobs'])).toEqual([200]);
 });
 
@@ -78,7 +74,7 @@ test('a node serves root, but a worker of root takes no tasks from it', needs('s
   startAsNobody(fixture, 'n1');
   fixture.cluster.start('w1');
   expect(await logged(fixture, 'w1', 'peer-refused')).toContain('not uid 65534');
-  await untilReady(fixture, 'n1');
+  await fixture.cluster.leader();
   expect((await fixture.cluster.status('n1'))?.workers.map(({ id }) => id)).not.toContain('w1');
   expect(await statusesOfNobody(fixture.cluster.url('n1'), ['/v1/jobs'])).toEqual([200]);
 });
@@ -97,7 +93,8 @@ test('without /proc, nodes and clients find the token of their account', needs('
   };
   for (const id of ['n1', 'w1']) cluster.start(id, withoutProc());
   cluster.start('w2', ['env', `HOME=${testDirectory()}`, ...withoutProc()]);
-  await untilReady(fixture, 'w1');
+  await cluster.leader();
+  await fixture.joined('w1');
   expect((await fetch(`${cluster.url('n1')}/v1/jobs`)).status).toBe(401);
   expect(await logged(fixture, 'w2', 'refused-by-peer')).toContain('~/.local/state/polaris/token');
 
