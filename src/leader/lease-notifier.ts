@@ -18,8 +18,9 @@ import { isWatched } from '../state/job/failure-streak.ts';
 import { BROADCAST_ENTRY_BYTES } from '../state/model/broadcast-tables.ts';
 import { holesIn } from '../state/model/done-gaps.ts';
 import { isEndedByMaster } from '../state/model/early-end.ts';
+import { isFunction } from '../state/model/job-code.ts';
 import { traitsOf } from '../state/model/job-traits.ts';
-import type { Controls, JobOptions } from '../state/model/job-types.ts';
+import type { Controls, JobOptions, JobSpec } from '../state/model/job-types.ts';
 import { isMetered, pointRateOf, rowRateOf } from '../state/model/metering.ts';
 import { POINTS_PER_SECOND_MAX } from '../state/model/options.ts';
 import { requestTimeoutOf } from '../state/model/request-timeout.ts';
@@ -282,6 +283,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(sharesSlot && { sharesSlot }),
     ...(isClaiming && { isClaiming }),
     ...(job.spec.collects && { isCollected: true }),
+    ...(keepsValues(job.spec) && { keepsValues: true }),
     ...(task.reserved !== undefined && { metered: true }),
     ...(code !== undefined && { code }),
     ...(tables !== undefined && { tables }),
@@ -295,4 +297,12 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(hasDoneGaps && { points: encodeRuns(holes), hasDoneGaps }),
     ...(hasDoneGaps && job.hasConsecutiveChunks && { hasConsecutiveChunks: true }),
   };
+}
+
+/**
+ * Returns true if another job can take the outputs as its input, and no node of 0.7.0 would show their hidden column.
+ * A job keeps the order of its keys exactly if all voters had been upgraded at its submit.
+ */
+function keepsValues({ keepsKeyOrder, collects, partitions, code, edition }: JobSpec): boolean {
+  return keepsKeyOrder === true && !collects && partitions === undefined && (edition !== undefined || isFunction(code));
 }

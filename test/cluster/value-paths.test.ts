@@ -84,7 +84,7 @@ function without(one: unknown, absent: unknown): unknown {
 const RULES = {
   exact: (one: unknown) => one,
   json: (one: unknown) => converted(one, (part) => (part === 0 ? 0 : without(part, undefined))),
-  map: (one: unknown) => converted(one, (part) => (part instanceof Uint8Array ? Buffer.from(part) : part)),
+  bytes: (one: unknown) => converted(one, (part) => (part instanceof Uint8Array ? Buffer.from(part) : part)),
   table: (one: unknown) =>
     converted(one, (part) => {
       if (typeof part === 'bigint' && Number.isSafeInteger(Number(part))) return Number(part);
@@ -197,8 +197,8 @@ test('the params, items and answers of map, and the body of a request', async ()
     got.items[`v${at++}`] = unpacked(answer[1])['item'];
     got.params = unpacked(answer[2]);
   }
-  expectSame('map', got.items, ALL, 'items');
-  expectSame('map', got.answers, ALL, 'answers');
+  expectSame('bytes', got.items, ALL, 'items');
+  expectSame('bytes', got.answers, ALL, 'answers');
   expectSame('json', got.params, params, 'params');
 
   const bodies: string[] = [];
@@ -272,46 +272,70 @@ test('a result as the next input', async () => {
     }
     return runJobType(Client, { end: 1 });
   });
-  const nextOf = async (values: Named, source: string): Promise<Named[]> => {
-    const code = jobFunction(`function* () { const names = ${JSON.stringify(Object.keys(values))}; ${source} }`);
-    const { id } = await client.wait((await client.submit({ code, start: 0, end: 1 })).id);
+  const names = JSON.stringify(Object.keys(row));
+  const nextOf = async (code: string, end = 1): Promise<Named[]> => {
+    const { id } = await client.wait((await client.submit({ code, start: 0, end, options: { taskSize: 1 } })).id);
+    const { schema } = await client.results.load(id);
+    expect(schema.names.filter((name) => String(name).startsWith('polaris.'))).toEqual([]);
     return reported(await client.submit({ code: reportsRow(), input: `${id}.result` }));
   };
-  const where = (fits: (one: unknown) => boolean) =>
-    Object.fromEntries(Object.entries(row).filter(([, one]) => fits(one)));
+  const wide = `Object.fromEntries(${names}.map((name) => [name, VALUES[name.slice(1)]]))`;
+  expectSame('bytes', (await nextOf(jobFunction(`() => ${wide};`)))[0], row, 'a column for each value');
 
-  const columns = where((one) => mayBeMixed(one) || hasOwnColumnType(one));
-  const [wide] = await nextOf(columns, 'yield Object.fromEntries(names.map((name) => [name, VALUES[name.slice(1)]]));');
-  expectSame('table', wide, columns, 'a column for each value');
-  expect(wide?.['v9']).toStrictEqual(Float32Array.of(0.5));
-
-  const cells = where(mayBeMixed);
-  const long = await nextOf(
-    { ...cells, v6: null, v7: null, v8: null },
-    'const row = {}; for (const name of names) yield Object.assign(row, { name, value: VALUES[name.slice(1)] });',
-  );
-  const texts = { v6: '1970-01-01T00:00:00.005Z', v7: String(2n ** 60n), v8: 'AP8=' };
-  const got = Object.fromEntries(long.map((one) => [one['name'], one['value']]));
-  expectSame('table', got, { ...cells, ...texts }, 'one column');
+  const long = `${names}.map((name) => ({ name, value: VALUES[name.slice(1)] }))`;
+  const finishing = `export class Probe { async work(task) { for await (const point of task.points()); } }
+    export class Collector { collect() {} finish() { return ${long}; } }`;
+  const sources = {
+    'one column': [
+      jobFunction(`function* () { const row = {}; for (const one of ${long}) yield Object.assign(row, one); }`),
+      1,
+    ],
+    'an output for each value': [jobFunction(`(point) => ${long}[point];`), Object.keys(row).length],
+    finish: [jobType(finishing), 1],
+  } as const;
+  for (const [path, [code, end]] of Object.entries(sources)) {
+    const got = (await nextOf(code, end)).map(({ name, value }) => [name, value]);
+    expectSame('bytes', Object.fromEntries(got), row, path);
+  }
 });
 
-function hasOwnColumnType(one: unknown): boolean {
-  if (typeof one === 'bigint') return BigInt.asIntN(64, one) === one;
-  return typeof one === 'number' || one instanceof Date || ArrayBuffer.isView(one);
-}
+test(
+  'the rows of a result with different keys, for a table, for Arrow code and for Python',
+  needs('python3'),
+  async () => {
+    const { client } = cluster();
+    const rows = [{ a: '5', b: null }, { b: { x: 2n, y: new Date(5) }, a: 5 }, { b: { y: 'n/a' } }];
+    const code = jobType(`export class Source {
+    async work(task) {
+      for await (const point of task.points()) await task.emit(deserialize(Buffer.from('${serialize(rows).toString('base64')}', 'base64'))[point]);
+    }
+  }`);
+    const { id } = await client.wait((await client.submit({ code, start: 0, end: 3, options: { taskSize: 2 } })).id);
+    const input = `${id}.result`;
+    const reader = jobType(`export class Probe {
+    async work(task) {
+      const table = [...(await task.table('rows'))];
+      for await (const { batch } of task.batches())
+        for (const { a } of batch) await task.emit({ got: packed({ a, names: batch.schema.names, table }) });
+    }
+  }
+  export class Sender {
+    broadcastTables() {
+      return { rows: '${input}' };
+    }
+  }`);
+    const got = await reported(await client.submit({ code: reader, input }));
+    expect(show(got)).toBe(show(['5', '5', null].map((a) => ({ a, names: ['a', 'b'], table: rows }))));
 
-/** A column or list of mixed types is stored as JSON, so it keeps only the values that JSON has. */
-function mayBeMixed(one: unknown): boolean {
-  let isKept = true;
-  converted(one, (part) => {
-    const isNumber = Number.isFinite(part) && (Number.isSafeInteger(part) || !Number.isInteger(part));
-    const isOther = part == null || [Object, Array, Boolean].includes(part.constructor as never);
-    isKept &&=
-      (isNumber && !Object.is(part, -0)) || (typeof part === 'string' && !/\p{Surrogate}/u.test(part)) || isOther;
-    return part;
-  });
-  return isKept;
-}
+    const probe = join(project({ 'probe.py': 'def probe(row):\n    return {"got": repr(row)}\n' }), 'probe.py:probe');
+    const job = await client.wait((await client.submit({ code: probe, input, metadata: { python: barePython() } })).id);
+    expect([...(await client.results.load(job.id)).getChild('got')!]).toEqual([
+      "{'a': '5', 'b': None}",
+      "{'b': {'x': 2, 'y': datetime.datetime(1970, 1, 1, 0, 0, 0, 5000, tzinfo=datetime.timezone.utc)}, 'a': 5}",
+      "{'b': {'y': 'n/a'}}",
+    ]);
+  },
+);
 
 test('keyed state', async () => {
   const { client } = cluster();

@@ -77,6 +77,10 @@ def reusing(values: list[Any]) -> Iterator[dict[str, Any]]:
 answers = polaris.map("./probe.py:probe", reusing(VALUES), params={"all": VALUES}, python=[sys.argv[2], "-S"])
 for (answer, item, params), value in zip(answers, VALUES):
     expect_same([answer, item, params], [{"value": value}, repr({"value": value}), repr(VALUES)])
+# A call whose answers were not read is found again, but not with another order inside its params.
+for rules in ({"b": 1, "a": 2}, {"a": 2, "b": 1}):
+    answers = polaris.map("./probe.py:probe", [1, 2], params={"all": [rules]}, python=[sys.argv[2], "-S"])
+    expect_same(next(answers)[2], repr([rules]))
 print("map")
 
 for at, column in enumerate([[3, None, 2**60], [0.25, 1.0], ["007", "", "null"], [[1], [], [2, 3]], [{"z": 1, "a": "b"}, {"z": 2, "a": "c"}]]):

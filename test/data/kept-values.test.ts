@@ -135,6 +135,6 @@ test.each([
   ['typed arrays', [{ v: Float32Array.of(0.1, 2) }, { v: new Float32Array(0) }, { v: null }]],
   ['arrays', [{ v: [0.5, 2] }]],
 ])('the next job gets %s as emitted', (_, rows) => {
-  const batches = [...batchesOfRows(() => [new PlainRows(rows, 'dates')])];
+  const batches = [...batchesOfRows(() => [new PlainRows(rows, 'result')])];
   expect(rowsOf(batches.map(withMixedValues))).toStrictEqual(rows);
 });

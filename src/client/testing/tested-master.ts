@@ -162,7 +162,7 @@ export async function collectAll(
     if (difference !== null) differs(difference);
   }
   const { master, isPlain } = called;
-  const finish = async () => storedBatches(eachBatch(await callFinish(called, job), { isPlain }));
+  const finish = async () => storedBatches(eachBatch(await callFinish(called, job), { isPlain, isExact: true }));
   const result = await guard.during('finish', finish);
   const dropped = droppedRowsOf(master);
   if (dropped !== undefined) warn(droppedText(dropped));

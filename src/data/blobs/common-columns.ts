@@ -11,9 +11,11 @@ import { fieldsOf } from '../arrow/column-type.ts';
 import { sameSchema } from '../arrow/table-schema.ts';
 import { reshaped, TableShape } from '../arrow/table-shape.ts';
 import { allColumns } from '../arrow/valued-columns.ts';
+import { exactSchema, hasExactColumn, isExact, readsAlike, withExactColumn, withExactOf } from '../rows/exact-rows.ts';
 import { hasOriginals, withOriginals } from '../rows/original-rows.ts';
 import { fitted, isInferred } from '../rows/row-batches.ts';
 import { RowShape } from '../rows/row-shape.ts';
+import { withMixedValues } from '../rows/shown-columns.ts';
 import { isMixed } from '../rows/shown-fields.ts';
 import { BLOB_SOCKETS_MAX } from './blob-peers.ts';
 import type { BlobSource } from './replicated-blob-store.ts';
@@ -42,14 +44,19 @@ export async function commonColumns(blobStore: BlobSource, outputs: Iterable<Sto
   const areEqual = haveOneSchema(all);
   let rows: RowShape | null = null;
   let tables = new TableShape();
+  const exact: Schema[] = [];
   for await (const { schema, valued } of footersOf(blobStore, all)) {
     if (isInferred(schema)) {
       rows ??= new RowShape();
       rows.addFields(schema.fields);
+      if (isExact(schema)) exact.push(schema);
     } else if (areEqual) return schema;
     else tables = tables.withTable(schema, valued ?? allColumns(schema.fields));
   }
-  return rows?.schema() ?? tables.schema;
+  const common = rows?.schema();
+  if (common === undefined || exact.length === 0) return common ?? tables.schema;
+  const needsColumn = exact.some((own) => hasExactColumn(own) || !readsAlike(own, common));
+  return exactSchema(needsColumn ? withExactColumn(common) : common);
 }
 
 /** Returns true if any selection of these outputs has the same columns as all of them. */
@@ -70,11 +77,12 @@ export function haveOneSchema(outputs: readonly Stored[]): boolean {
 /** Gives a batch of an output the columns that `commonColumns` has found. @throws PolarisError BAD_SCHEMA */
 export function withColumns(batch: RecordBatch, common: Schema): RecordBatch {
   if (!isInferred(batch.schema)) return reshaped(batch, common);
-  return fitted(hasOriginals(batch) && !readsAlike(batch.schema, common) ? withOriginals(batch) : batch, common);
+  const own = hasOriginals(batch) && !hasSameTypes(batch.schema, common) ? withOriginals(batch) : batch;
+  return withExactOf(own, fitted(own, common), withMixedValues);
 }
 
 /** Text that becomes part of a mixed column keeps its Arrow type, so the marks count too. */
-function readsAlike(own: Schema, common: Schema): boolean {
+function hasSameTypes(own: Schema, common: Schema): boolean {
   const hasSameText = (field: Field, other: Field): boolean =>
     isMixed(field) === isMixed(other) &&
     fieldsOf(field.type).every((child, at) => hasSameText(child, fieldsOf(other.type)[at]!));

@@ -12,6 +12,7 @@ import { schemaHash } from '../arrow/table-schema.ts';
 import { charsetOf, type Format, type FormatOptions, formatOf, requireSheets } from '../formats.ts';
 import { decodeBody } from '../gunzip.ts';
 import { readWarnings } from '../read-warnings.ts';
+import { visibleFields } from '../rows/exact-rows.ts';
 import { reported } from '../spool.ts';
 import { storeTable } from '../store-table.ts';
 import { type TableLimits, withinLimits } from '../table-limits.ts';
@@ -105,7 +106,7 @@ export function convertUpload(
     const file = writeArrowFile(counted(withinLimits(batches, options.limits)), () => origins);
     await store(reported(file, report));
     const { schema, rows, bytes } = file.result();
-    const columns = schema.fields.map(({ name, type }) => ({ name, type: typeText(type) }));
+    const columns = visibleFields(schema).map(({ name, type }) => ({ name, type: typeText(type) }));
     return { rows, bytes, schema: schemaHash(schema), columns, ...(missingKeys && { missingKeys }) };
   });
 }

@@ -9,6 +9,7 @@ import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { fieldsOf, fieldText, kindOf } from '../arrow/column-type.ts';
 import { writtenKind } from '../rows/input-values.ts';
+import { EXACT_COLUMN } from '../rows/plain-rows.ts';
 import { meaningOf } from '../text/as-written.ts';
 
 /** Maximum number of columns that a message names. */
@@ -17,10 +18,14 @@ const NAMES_SHOWN = 5;
 export type Schemas = readonly [before: Schema, after: Schema];
 type Columns = Map<string, { readonly field: Field; readonly at: number }>;
 
-/** A column is identified by its name and the number of earlier ones with that name. */
+/**
+ * A column is identified by its name and the number of earlier ones with that name. EXACT_COLUMN is left out, since its
+ * text depends on the other rows.
+ */
 export function columnsOf({ fields }: Schema): Columns {
   const columns: Columns = new Map();
   for (const [at, field] of fields.entries()) {
+    if (field.name === EXACT_COLUMN) continue;
     let repeats = 0;
     while (columns.has(`${repeats} ${field.name}`)) repeats++;
     columns.set(`${repeats} ${field.name}`, { field, at });

@@ -8,8 +8,10 @@
  */
 
 import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
+import { classOf } from '../../base/collections/object-kinds.ts';
+import { columnsIn } from '../arrow/column-builder.ts';
 import { bitsOf, elementOf, fieldsOf, kindOf, unitOf } from '../arrow/column-type.ts';
-import { type StructValue, scanningReader, type Value, withNulls } from '../arrow/column-values.ts';
+import { reader, type StructValue, scanningReader, type Value, withNulls } from '../arrow/column-values.ts';
 import {
   hasSheetValues,
   hasWrittenJson,
@@ -21,8 +23,9 @@ import {
 import { entriesOf, isJson, isObject, type Json, parseJson } from '../text/json-parser.ts';
 import { parseCell } from '../text/text-cells.ts';
 import { floor, shortestOf, textOf } from '../text/value-text.ts';
+import { EXACT_COLUMN } from './plain-rows.ts';
 import { type ReadRow, rowBuilder } from './row-builder.ts';
-import { spelledDate } from './tagged-json.ts';
+import { IN_COLUMN, parseTaggedJson, spelledDate } from './tagged-json.ts';
 import { asItemType, TYPED_ARRAYS, VIEW_TYPE } from './typed-lists.ts';
 
 type Convert = (value: Value) => unknown;
@@ -32,9 +35,11 @@ interface Reading {
   readonly isSaved?: boolean;
 }
 
-/** Gives each row as a new object, without the keys that its JSON lacked. */
+/** Gives each row as a new object: as it was emitted, or without the keys that its JSON lacked. */
 export function rowReader(batch: RecordBatch): ReadRow {
   const read = objectReader(batch, {});
+  const exactAt = exactReader(batch);
+  if (exactAt !== null) return (index) => resolved(exactAt(index) ?? IN_COLUMN, read(index)) as Record<string, unknown>;
   const optional = batch.schema.fields.filter(isOptional).map(({ name }) => name);
   if (optional.length === 0) return read;
   return (index) => {
@@ -44,14 +49,38 @@ export function rowReader(batch: RecordBatch): ReadRow {
   };
 }
 
+/** Reads EXACT_COLUMN, whose null means that the other columns give the row back. Null if there is no such column. */
+export function exactReader({ schema, data }: RecordBatch): ((index: number) => Record<string, unknown> | null) | null {
+  const at = schema.fields.findIndex(({ name, type }) => name === EXACT_COLUMN && kindOf(type) === 'utf8');
+  if (at < 0) return null;
+  const read = reader(data.children[at]!);
+  return (index) => {
+    const text = read(index);
+    return text ? (parseTaggedJson(text as string) as Record<string, unknown>) : null;
+  };
+}
+
+/** Replaces each IN_COLUMN of `exact`, in place, by that part of the value that the columns give. */
+export function resolved(exact: unknown, read: unknown): unknown {
+  if (exact === IN_COLUMN) return read;
+  if ((!Array.isArray(exact) && !hasFields(exact)) || typeof read !== 'object' || read === null) return exact;
+  for (const [key, item] of Object.entries(exact)) Reflect.set(exact, key, resolved(item, Reflect.get(read, key)));
+  return exact;
+}
+
+export function hasFields(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && classOf(value) === 'Object';
+}
+
 /** Like `rowReader`, for rows that job code has emitted or saved. */
 export function savedRowReader(batch: RecordBatch): ReadRow {
   return objectReader(batch, { isSaved: true });
 }
 
-function objectReader({ schema, data }: RecordBatch, reading: Reading): ReadRow {
-  const names = schema.fields.map(({ name }) => name);
-  const readers = schema.fields.map((field, at) => plainReader(field, data.children[at]!, reading));
+function objectReader(batch: RecordBatch, reading: Reading): ReadRow {
+  const columns = columnsIn(batch).filter(({ field }) => field.name !== EXACT_COLUMN);
+  const names = columns.map(({ field }) => field.name);
+  const readers = columns.map(({ field, data }) => plainReader(field, data, reading));
   return rowBuilder(names, readers);
 }
 
@@ -200,10 +229,13 @@ function dateOf(ms: number, text: string): Date | string {
   return date.toISOString() === text ? date : spelledDate(ms, text);
 }
 
-/** A date of a sheet has no time zone, and is read as UTC like a column of them. */
 function sheetValue(text: string): unknown {
-  if (!isSheetMoment(text)) return jsonValue(text);
-  return dateOf(Date.parse(text.includes('T') ? `${text}Z` : text), text);
+  return isSheetMoment(text) ? momentOf(text) : jsonValue(text);
+}
+
+/** Parses ISO 8601. A time without a zone is read as UTC, like a column of them. */
+export function momentOf(text: string): Date | string {
+  return dateOf(Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text), text);
 }
 
 /** Parses JSON. Text that is not valid JSON is returned unchanged. */

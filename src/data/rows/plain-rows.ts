@@ -14,7 +14,7 @@ import { isWellFormed } from '../../state/model/text.ts';
 import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
 import { momentCell, Spelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { taggedJson } from './tagged-json.ts';
-import { itemsOf, NumberList, type NumberListCell, typedList } from './typed-lists.ts';
+import { itemsOf, NumberList, type NumberListCell, typedList, viewTypeOf } from './typed-lists.ts';
 
 /** One row, such as `{ id: 7, name: 'Ada' }`, or a list of rows. */
 export type Rows = object | readonly object[];
@@ -52,12 +52,21 @@ export const CLEARED_COLUMN = 'polaris.cleared';
 /** A hidden column of the rows that job code must get back as they were (original-rows.ts). */
 export const ORIGINAL_COLUMN = 'polaris.original';
 
+/** A hidden column of a result, with what the other columns do not give back to the next job (exact-rows.ts). */
+export const EXACT_COLUMN = 'polaris.exact';
+
+/** Returns true for the columns of a result that are no part of its rows. */
+export function isHidden(name: string): boolean {
+  return name === CLEARED_COLUMN || name === EXACT_COLUMN;
+}
+
 /**
  * What a copy keeps besides the values of its columns:
- * - `dates`: the kind of a date of the input, such as a day without a time;
- * - `originals`: that, and all that is needed to give each row back as it was.
+ * - `result`: the kind of a date of the input, such as a day without a time. A row whose cells do not tell what some
+ *   of its fields were has these in a last cell, under EXACT_COLUMN;
+ * - `originals`: all that is needed to give each row back as it was, even Maps and Sets.
  */
-export type Fidelity = 'columns' | 'dates' | 'originals';
+export type Fidelity = 'columns' | 'result' | 'originals';
 
 /** Maximum size of a row: the largest value, plus room for its name and some small values. */
 export const PLAIN_ROW_BYTES_MAX = ROW_VALUES_BYTES_MAX + MIB;
@@ -122,6 +131,8 @@ export class PlainRows implements FlatRows {
   #fidelity: Fidelity;
   /** The cells of the current row do not tell what one of its values was. */
   #isAltered = false;
+  /** For a result, the keys of those values. */
+  readonly #alteredKeys: string[] = [];
   readonly #usesTypedLists: boolean;
 
   /** @throws PolarisError BAD_DATA, BATCH_TOO_LARGE */
@@ -142,6 +153,10 @@ export class PlainRows implements FlatRows {
     return this.keys.length;
   }
 
+  get fidelity(): Fidelity {
+    return this.#fidelity;
+  }
+
   get bytes(): number {
     return this.#bytes;
   }
@@ -154,7 +169,7 @@ export class PlainRows implements FlatRows {
    * @throws PolarisError BAD_DATA, BATCH_TOO_LARGE
    */
   add(row: object, offset: number, point: number | null, inputColumns: readonly string[] = []): void {
-    this.#fidelity = 'dates';
+    this.#fidelity = 'result';
     this.#addRow(row, point, inputColumns);
     this.offsets.push(offset);
   }
@@ -165,6 +180,8 @@ export class PlainRows implements FlatRows {
     this.cells.length = this.keys.reduce((sum, keys) => sum + keys.length, 0);
     this.#bytes = this.sizes.reduce((sum, size) => sum + size, 0);
     this.#path.length = 0;
+    this.#alteredKeys.length = 0;
+    this.#isAltered = false;
   }
 
   #addRow(row: object, point: number | null, inputColumns: readonly string[]): void {
@@ -175,9 +192,25 @@ export class PlainRows implements FlatRows {
     const first = cells.length;
     const keys = point === null ? Object.keys(row) : this.#addPoint(row, point);
     this.#bytes += OBJECT_BYTES;
-    for (let at = point === null ? 0 : 1; at < keys.length; at++) cells.push(this.#copyField(row, keys[at]!, 0));
+    for (let at = point === null ? 0 : 1; at < keys.length; at++) {
+      cells.push(this.#copyField(row, keys[at]!, 0));
+      if (this.#isAltered && this.#fidelity === 'result') {
+        this.#alteredKeys.push(keys[at]!);
+        this.#isAltered = false;
+      }
+    }
     if (inputColumns.length > 0 && cells.includes(null, first)) this.#addCleared(keys, first, inputColumns);
+    if (this.#fidelity === 'result' && (this.#alteredKeys.length > 0 || prototype === null))
+      this.#addAltered(row, keys);
     this.#push(row, keys, before, prototype === null);
+  }
+
+  #addAltered(row: object, keys: string[]): void {
+    const fields = Object.fromEntries(this.#alteredKeys.splice(0).map((key) => [key, Reflect.get(row, key)]));
+    const text = taggedJson(Object.getPrototypeOf(row) === null ? Object.setPrototypeOf(fields, null) : fields);
+    this.#bytes += text.length;
+    keys.push(EXACT_COLUMN);
+    this.cells.push(text);
   }
 
   /** Returns the keys of the row, with that of the point first. */
@@ -204,6 +237,7 @@ export class PlainRows implements FlatRows {
     const copy = this.#copy(row, 0);
     if (!(copy instanceof Map)) throw notARow(row);
     for (const cell of copy.values()) this.cells.push(cell);
+    if (this.#fidelity === 'result') this.#isAltered = false;
     this.#push(row, [...copy.keys()], before, Object.getPrototypeOf(row) === null);
   }
 
@@ -233,7 +267,7 @@ export class PlainRows implements FlatRows {
         const bytes = Buffer.byteLength(value);
         this.#bytes += bytes;
         // UTF-8 has no encoding for half of a surrogate pair.
-        if (bytes > value.length && this.#fidelity === 'originals' && !isWellFormed(value)) this.#isAltered = true;
+        if (bytes > value.length && this.#fidelity !== 'columns' && !isWellFormed(value)) this.#isAltered = true;
         return value;
       }
       case 'number':
@@ -264,13 +298,13 @@ export class PlainRows implements FlatRows {
       if (Number.isNaN(Number(value))) throw this.#refusal('an invalid Date');
       // A date of the input may have an exact text (input-values.ts).
       if (!Object.hasOwn(value, 'toJSON')) return new Date(Number(value));
-      this.#isAltered = true;
+      this.#isAltered ||= this.#fidelity === 'originals';
       const text: unknown = this.#fidelity !== 'columns' && typeof toJSON === 'function' ? toJSON.call(value) : null;
       if (typeof text === 'string') return this.#copy(momentCell(text), depth);
     }
     const isView = ArrayBuffer.isView(value);
     const isCollection = this.#fidelity === 'originals' && (name === 'Map' || name === 'Set');
-    this.#isAltered ||= isCollection || (isView && !Buffer.isBuffer(value)) || Object.getPrototypeOf(value) === null;
+    this.#isAltered ||= isCollection || (isView && !this.#keepsView(value)) || Object.getPrototypeOf(value) === null;
     if (isCollection) return this.#copyObject([...(value as Iterable<unknown>)], depth);
     if (name === 'Uint8Array') {
       this.#bytes += (value as Uint8Array).length;
@@ -291,6 +325,12 @@ export class PlainRows implements FlatRows {
     const copy = new Map<string, Cell>();
     for (const key of Object.keys(value)) copy.set(key, this.#copyField(value, key, depth));
     return copy;
+  }
+
+  /** The cell of a result tells the kind of a typed array, so that its numbers are not stored twice. Bytes are a Buffer. */
+  #keepsView(view: ArrayBufferView): boolean {
+    if (this.#fidelity !== 'result') return Buffer.isBuffer(view);
+    return classOf(view) === 'Uint8Array' || (view.byteLength > 0 && viewTypeOf(view) !== null);
   }
 
   #counted(list: NumberList): NumberList {

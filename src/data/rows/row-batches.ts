@@ -18,7 +18,7 @@ import { floatCell, isSpelled, Spelled } from '../text/spelled-cell.ts';
 import { shortestOf, textOf } from '../text/value-text.ts';
 import { exactValue } from './exact-values.ts';
 import { originalTextFor } from './original-text.ts';
-import { type Cell, CLEARED_COLUMN, type CopiedRow, type FlatRows, ORIGINAL_COLUMN } from './plain-rows.ts';
+import { type Cell, CLEARED_COLUMN, type CopiedRow, type FlatRows, isHidden, ORIGINAL_COLUMN } from './plain-rows.ts';
 import { kindOfField, leafField, markedItemType, RowShape } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
 import { isNumberList, itemsOf } from './typed-lists.ts';
@@ -79,8 +79,9 @@ class BatchBuilder {
       const names = rows.keys[row]!;
       const count = this.#measure(rows, row, first);
       for (const [at, name] of names.entries()) {
-        const column = this.#columns.get(name)!;
-        if (name !== ORIGINAL_COLUMN) copyCells(rows.cells, first + at, names.length, column, this.#count, count);
+        const column = this.#columns.get(name);
+        if (column !== undefined && name !== ORIGINAL_COLUMN)
+          copyCells(rows.cells, first + at, names.length, column, this.#count, count);
       }
       row += count;
       first += count * names.length;
@@ -167,7 +168,7 @@ export function widenedFor(common: Schema, other: Schema): Schema {
 }
 
 function shownFields({ fields }: Schema): Field[] {
-  return fields.filter(({ name }) => name !== CLEARED_COLUMN);
+  return fields.filter(({ name }) => !isHidden(name));
 }
 
 function shapeOf(fields: readonly Field[]): RowShape {

@@ -34,7 +34,7 @@ import { INFERRED_KEY } from '../arrow/table-schema.ts';
 import { computedField, fieldOf, floatsField, jsonField, withMarks } from '../text/as-written.ts';
 import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
-import { type Cell, endOfRun, type FlatRows, tooManyColumns } from './plain-rows.ts';
+import { type Cell, EXACT_COLUMN, endOfRun, type FlatRows, tooManyColumns } from './plain-rows.ts';
 import {
   asItemType,
   hasFloats,
@@ -117,7 +117,8 @@ export class RowShape {
       const names = keys[row]!;
       const end = endOfRun(keys, row);
       const last = first + (end - row) * names.length;
-      for (const [at, name] of names.entries()) this.#child(name).#addColumn(cells, first + at, last, names.length);
+      for (const [at, name] of names.entries())
+        if (name !== EXACT_COLUMN) this.#child(name).#addColumn(cells, first + at, last, names.length);
       [row, first] = [end, last];
     }
   }
@@ -166,7 +167,7 @@ export class RowShape {
    * @throws PolarisError BAD_SCHEMA as soon as there are too many, so that no further outputs are read
    */
   addFields(fields: readonly Field[]): void {
-    this.#addFields(fields);
+    this.#addFields(fields.filter(({ name }) => name !== EXACT_COLUMN));
     if (this.#children.size >= COLUMNS_MAX) throw tooManyColumns();
   }
 

@@ -13,6 +13,7 @@ import type { Value } from '../arrow/column-values.ts';
 import { sameNumbers, withChildren, withItems } from '../arrow/retyped-columns.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import { hasTypedValues } from '../text/as-written.ts';
+import { withoutExact } from './exact-rows.ts';
 import { exactValue } from './exact-values.ts';
 import { plainReader, writtenKind } from './input-values.ts';
 import { cellOf } from './plain-rows.ts';
@@ -89,9 +90,9 @@ export function withMixedValues(batch: RecordBatch): RecordBatch {
   return converted(batch, mixedValuesField);
 }
 
-/** Gives the strings of mixed columns as they are, for a reader that takes all their values as text. */
+/** The batch for a reader that takes all values of a mixed column as text. Its strings lose their quotes. */
 export function withUnquoted(batch: RecordBatch): RecordBatch {
-  return converted(batch, unquotedField);
+  return converted(withoutExact(batch), unquotedField);
 }
 
 /** Unquotes the strings of top-level mixed columns only, since CSV writes lists and objects as JSON. */

@@ -17,6 +17,9 @@ const VIEWS = new Map(
   [...Object.values(TYPED_ARRAYS), Uint8ClampedArray, BigInt64Array, BigUint64Array].map((type) => [type.name, type]),
 );
 
+/** Stands for a part of a row that its column has (exact-rows.ts). */
+export const IN_COLUMN = Symbol('in column');
+
 interface Sharing {
   readonly shared: ReadonlySet<object>;
   /** The numbers of the shared objects that are written so far. */
@@ -70,6 +73,8 @@ function tagged(value: unknown, sharing: Sharing): unknown {
   switch (typeof value) {
     case 'undefined':
       return ['undefined'];
+    case 'symbol':
+      return ['column'];
     case 'bigint':
       return ['bigint', String(value)];
     case 'number':
@@ -128,6 +133,8 @@ function untagged(json: unknown, shared: unknown[]): unknown {
       return shared[content];
     case 'undefined':
       return undefined;
+    case 'column':
+      return IN_COLUMN;
     case 'bigint':
       return BigInt(content);
     case 'number':

@@ -69,10 +69,8 @@ const TYPED_LENGTH_MIN = 32;
 /** Copies an array or a typed array. Returns null for a short array, or if it has anything but numbers. */
 export function typedList(items: ArrayLike<unknown>): NumberList | null {
   if (typeof items[0] !== 'number') return null;
-  if (ArrayBuffer.isView(items)) {
-    const view = asItemType(classOf(items).replace('Array', '').toLowerCase());
-    return new NumberList(new Float64Array(items as ArrayLike<number>), null, view);
-  }
+  if (ArrayBuffer.isView(items))
+    return new NumberList(new Float64Array(items as ArrayLike<number>), null, viewTypeOf(items));
   if (items.length < TYPED_LENGTH_MIN) return null;
   const numbers = new Float64Array(items.length);
   for (let at = 0; at < numbers.length; at++) {
@@ -81,6 +79,10 @@ export function typedList(items: ArrayLike<unknown>): NumberList | null {
     numbers[at] = item;
   }
   return new NumberList(numbers, null);
+}
+
+export function viewTypeOf(view: ArrayBufferView): ItemType | null {
+  return asItemType(classOf(view).replace('Array', '').toLowerCase());
 }
 
 /** Decodes the list into one cell for each number. */

@@ -9,7 +9,15 @@
 import type { RecordBatch } from 'apache-arrow';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { batchOf } from '../arrow/column-builder.ts';
-import { CELL_BYTES, type Cell, type FlatRows, isRow, OBJECT_BYTES, ORIGINAL_COLUMN } from './plain-rows.ts';
+import {
+  CELL_BYTES,
+  type Cell,
+  EXACT_COLUMN,
+  type FlatRows,
+  isRow,
+  OBJECT_BYTES,
+  ORIGINAL_COLUMN,
+} from './plain-rows.ts';
 import { RowShape } from './row-shape.ts';
 import { MISFIT, ScalarColumn } from './scalar-column.ts';
 
@@ -65,6 +73,7 @@ export class UniformRows {
     const columns = this.#columns;
     // A row of job code may have a key of that name itself.
     if (columns.length === 0 || this.#keys.slice(0, -1).includes(ORIGINAL_COLUMN)) return false;
+    if (this.#keys.includes(EXACT_COLUMN)) return false;
     for (let row = 0, cell = 0; row < keys.length; row++) {
       const index = this.#nextIndex();
       let fits = (row > 0 && keys[row] === keys[row - 1]) || this.#hasKeys(keys[row]!);

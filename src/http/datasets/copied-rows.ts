@@ -14,6 +14,7 @@ import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { stdoutAsText } from '../../data/program-output.ts';
+import { withExactColumnOf } from '../../data/rows/exact-rows.ts';
 import { typedBatch, withMixedValues } from '../../data/rows/shown-columns.ts';
 import type { ResultTableJson } from '../../protocol/api/datasets.ts';
 import type { ColumnRule, Slice } from '../../state/model/stream-types.ts';
@@ -31,17 +32,19 @@ const copiesOf = new WeakMap<DataPlane, Map<string, Promise<Handle>>>();
 /**
  * Reads the rows of a result. Raw stdout is decoded as text, which is what programs, URLs and queries take.
  *
+ * @param isExact the reader gets plain values, and so the rows as they were emitted
  * @throws PolarisError BAD_DATA, BLOB_MISSING
  */
 export function resultBatches(
   blobStore: DataPlane['blobStore'],
   { handles, raw }: ResultTableJson,
-  convert = typedBatch,
+  isExact = false,
 ): BatchSource {
   async function* stored(): BatchSource {
     if (handles.length === 0) return yield emptyBatch(new Schema([]));
-    const read = await commonReader(blobStore, handles);
-    for (const handle of handles) for await (const batch of read(handle)) yield convert(batch);
+    const read = await commonReader(blobStore, handles, withExactColumnOf);
+    const convert = isExact ? withMixedValues : typedBatch;
+    for (const handle of handles) for await (const batch of read({ ...handle, isExact })) yield convert(batch);
   }
   return joinBatches(raw && handles.length > 0 ? stdoutAsText(stored(), { isStrict: true }) : stored());
 }
@@ -54,7 +57,7 @@ export function resultBatches(
  */
 export function copyResult(context: DataContext, result: ResultTableJson, keepsMixedLists: boolean): Promise<Handle> {
   const name = nameOf('result', JSON.stringify([result.job, result.handles]) + (keepsMixedLists ? 'mixed values' : ''));
-  const read = () => resultBatches(context.data.blobStore, result, keepsMixedLists ? withMixedValues : typedBatch);
+  const read = () => resultBatches(context.data.blobStore, result, keepsMixedLists);
   return copyOnce(context, name, result.handles, read);
 }
 

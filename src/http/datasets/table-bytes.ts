@@ -29,6 +29,7 @@ import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts'
 import { readUpload, writeTable } from '../../data/conversion/large-tables.ts';
 import type { ConvertedTable } from '../../data/conversion/read-body.ts';
 import { type Format, formatFor, formatNamed, formatOf } from '../../data/formats.ts';
+import { eachWithoutExact, hasExactColumn, withExactColumnOf, withoutExactColumn } from '../../data/rows/exact-rows.ts';
 import { asOrdinary, isInferred, widenedFor } from '../../data/rows/row-batches.ts';
 import { shownAs } from '../../data/rows/shown-columns.ts';
 import { reported } from '../../data/spool.ts';
@@ -65,6 +66,8 @@ export interface Part {
   readonly columns?: readonly ColumnRule[] | undefined;
   /** The reader needs a batch only until it requests the next one. */
   readonly lends?: boolean;
+  /** The rows are for a job that reads EXACT_COLUMN. */
+  readonly isExact?: boolean;
 }
 
 /** Parts of one table. All have the columns of the first, unless they are outputs of a job. */
@@ -151,6 +154,7 @@ export function giveOut(
 ): GivenOut {
   const { first, rest = [], beats = false } = wanted;
   const { name, contentType, write } = writerFor(accept, beats, wanted);
+  const isExact = name === 'arrow' && shownFormatOf(accept) === SHOWN_AS_VALUES;
   return {
     contentType,
     async open(lends = false) {
@@ -159,19 +163,21 @@ export function giveOut(
       const file = await arrowFileOf(blob);
       // Only the Arrow writer can borrow batches, since the writers of other formats keep them.
       const lendsBatches = lends && name === 'arrow';
-      const read = (part: Part): BatchSource => readPart(blobStore, { ...part, lends: lendsBatches });
+      const read = (part: Part): BatchSource => readPart(blobStore, { ...part, isExact, lends: lendsBatches });
       const known = [first, ...(wanted.known ?? (Array.isArray(rest) ? rest : []))];
       const mayDiffer = first.schema !== undefined && (Symbol.asyncIterator in rest || !haveOneSchema(known));
       if (isInferred(file.schema) || mayDiffer) {
         const common = (await commonColumns(blobStore, known)) ?? file.schema;
-        const columns = isInferred(common) ? asOrdinary(common) : common;
+        const shown = isInferred(common) ? asOrdinary(common) : withoutExactColumn(common);
+        const columns = isExact ? withExactColumnOf(shown, common) : shown;
         return write(fittedBatches(read, [[first], rest], columns, name === 'jsonl'));
       }
-      if (isWhole(wanted, file)) {
+      if (isWhole(wanted, file) && (isExact || !hasExactColumn(file.schema))) {
         if (name === 'arrow') return storedStream(blob, file, lends);
         if (name === 'arrow-file') return blob.read(undefined, lends);
       }
-      return write(batchesOf(read, { file, ...first, lends: lendsBatches }, rest));
+      const batches = batchesOf(read, { file, ...first, lends: lendsBatches }, rest);
+      return write(isExact || !hasExactColumn(file.schema) ? batches : eachWithoutExact(batches));
     },
   };
 }
@@ -198,13 +204,17 @@ export function writerFor(accept: string | undefined, beats = false, parts?: Tab
     return { name, contentType, write: (batches) => writeTable(format, shownAs(format, batches), storedBytes) };
   }
   // A client that follows a result gets Arrow, and names the format that it writes.
-  const shown = /;\s*shown-as=([\w-]+)/.exec(accept ?? '')?.[1] ?? name;
+  const shown = shownFormatOf(accept) ?? name;
   const final = shown === SHOWN_AS_VALUES ? { name: shown } : (formatNamed(shown) ?? format);
   return {
     name,
     contentType,
     write: (batches) => writeArrowStream(shownAs(final, batches), undefined, { keepsEmpty: beats }),
   };
+}
+
+function shownFormatOf(accept = ''): string | undefined {
+  return /;\s*shown-as=([\w-]+)/.exec(accept)?.[1];
 }
 
 /** Estimates the stored size from the handles. A followed table counts as empty, since its size is unknown. */
@@ -241,12 +251,14 @@ async function* batchesOf(
 export async function commonReader(
   blobStore: BlobOpener,
   parts: Iterable<Part>,
-  extended = (columns: Schema): Schema => columns,
+  extended = (columns: Schema, _stored: Schema): Schema => columns,
 ): Promise<(part: Part) => BatchSource> {
   const common = await commonColumns(blobStore, parts);
-  const columns = common !== null && isInferred(common) ? extended(asOrdinary(common)) : common;
+  const columns = common !== null && isInferred(common) ? extended(asOrdinary(common), common) : common;
   const read = (part: Part): BatchSource => readPart(blobStore, part);
-  return columns === null ? read : (part) => fittedBatches(read, [[part]], columns);
+  if (columns === null) return read;
+  const shown = withoutExactColumn(columns);
+  return (part) => fittedBatches(read, [[part]], part.isExact === true ? columns : shown);
 }
 
 /**
@@ -279,7 +291,8 @@ async function* fittedBatches(
 /** @throws PolarisError BLOB_MISSING, BAD_ARROW */
 export async function* readPart(blobStore: BlobOpener, part: Part): BatchSource {
   const file = await openFile(blobStore, part);
-  yield* withColumnRules(file.batches(part.from, part.to, part.lends), part.columns);
+  const batches = withColumnRules(file.batches(part.from, part.to, part.lends), part.columns);
+  yield* part.isExact === true || !hasExactColumn(file.schema) ? batches : eachWithoutExact(batches);
 }
 
 /** Reads only the footer. @throws PolarisError BLOB_MISSING, BAD_ARROW */

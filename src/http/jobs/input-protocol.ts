@@ -9,13 +9,16 @@ import type { HttpContext } from '../request/context.ts';
 /** Returns the version that a worker needs for the marks of the input's columns; null for any. */
 export async function workerProtocolOfInput({ data }: HttpContext, input: Handle | null): Promise<number | null> {
   if (input === null || data === undefined) return null;
-  const [{ openFile }, { hasSheetValues, isOptional }, { isMixed }, { VIEW_TYPE }] = await Promise.all([
-    import('../datasets/table-bytes.ts'),
-    import('../../data/text/as-written.ts'),
-    import('../../data/rows/shown-fields.ts'),
-    import('../../data/rows/typed-lists.ts'),
-  ]);
+  const [{ openFile }, { hasSheetValues, isOptional }, { isMixed }, { VIEW_TYPE }, { EXACT_COLUMN }] =
+    await Promise.all([
+      import('../datasets/table-bytes.ts'),
+      import('../../data/text/as-written.ts'),
+      import('../../data/rows/shown-fields.ts'),
+      import('../../data/rows/typed-lists.ts'),
+      import('../../data/rows/plain-rows.ts'),
+    ]);
   const isMarked = (field: Field): boolean =>
+    field.name === EXACT_COLUMN ||
     isOptional(field) ||
     hasSheetValues(field) ||
     isMixed(field) ||

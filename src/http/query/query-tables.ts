@@ -52,10 +52,14 @@ export async function writeTable(
   signal: AbortSignal,
 ): Promise<EngineTable> {
   const { writeArrowFile } = await import('../../data/arrow/arrow-file.ts');
+  const { eachWithoutExact, hasExactColumn } = await import('../../data/rows/exact-rows.ts');
   const files = table.datasets.map(({ name }, at) => ({ dataset: name, path: `${stem}-${at}` }));
   for (const [at, { handle }] of table.datasets.entries()) {
     signal.throwIfAborted();
-    await writeFile(files[at]!.path, (await blobs.open(handle.hash)).read(), signal);
+    const blob = await blobs.open(handle.hash);
+    const file = await arrowFileOf(blob);
+    const bytes = hasExactColumn(file.schema) ? writeArrowFile(eachWithoutExact(file.batches())) : blob.read();
+    await writeFile(files[at]!.path, bytes, signal);
   }
   if (table.keys !== undefined) await writeKeys(stem, table.keys, signal);
   if (table.result !== undefined) await writeFile(stem, writeArrowFile(table.result.rows(signal)), signal);
@@ -65,7 +69,9 @@ export async function writeTable(
 /** Writes a file with the columns of a dataset, and no rows. */
 export async function writeColumns(blobs: Blobs, { hash }: Handle, path: string, signal: AbortSignal): Promise<void> {
   const { writeArrowFile } = await import('../../data/arrow/arrow-file.ts');
-  await writeFile(path, writeArrowFile((await arrowFileOf(await blobs.open(hash))).batches(0, 0)), signal);
+  const { eachWithoutExact } = await import('../../data/rows/exact-rows.ts');
+  const file = await arrowFileOf(await blobs.open(hash));
+  await writeFile(path, writeArrowFile(eachWithoutExact(file.batches(0, 0))), signal);
 }
 
 async function writeFile(path: string, source: ByteSource, signal: AbortSignal): Promise<void> {

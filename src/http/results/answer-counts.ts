@@ -13,7 +13,7 @@ import type { JobId } from '../../base/types.ts';
 import { reader } from '../../data/arrow/column-values.ts';
 import { filledCounts } from '../../data/arrow/filled-counts.ts';
 import { lastOutputOpener } from '../../data/blobs/output-opener.ts';
-import { CLEARED_COLUMN } from '../../data/rows/plain-rows.ts';
+import { isHidden } from '../../data/rows/plain-rows.ts';
 import type { AnswersJson } from '../../protocol/api/jobs.ts';
 import { openFile, readPart } from '../datasets/table-bytes.ts';
 import type { AnswerShape } from './answer-shape.ts';
@@ -85,7 +85,7 @@ class Tally {
 
   addRows({ fields }: Schema, rows: number, filled: readonly number[]): void {
     this.answers += rows;
-    for (const [at, { name }] of fields.entries()) if (name !== CLEARED_COLUMN) this.#fill(name, filled[at]!);
+    for (const [at, { name }] of fields.entries()) if (!isHidden(name)) this.#fill(name, filled[at]!);
   }
 
   addBytes(batch: RecordBatch): void {

@@ -6,9 +6,11 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
+import { Schema } from 'apache-arrow';
 import type { FastifyReply } from 'fastify';
 import { RESULT_WAIT_MS } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
+import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { reshaped, widenedTo } from '../../data/arrow/table-shape.ts';
 import { withNumbers } from '../../data/keyed/row-numbers.ts';
@@ -71,8 +73,13 @@ export async function followKeyed({
   const watch = new ResultWatch(context, id, gone);
   const first = await watch.until((job) => newsOf(job, 0), RESULT_WAIT_MS);
   if (first === null) throw noRowsYet(id);
-  if (first.log.schema === null) throw noResult({ id, ...first, isCollected: false });
   const next = firstRows(first.log, from);
+  const headers = { 'polaris-job': id, 'polaris-start': next.join() };
+  if (first.log.schema === null) {
+    if (first.state !== 'done' || first.flaw !== null) throw noResult({ id, ...first, isCollected: false });
+    const empty = { batch: emptyBatch(new Schema([])), runs: [] };
+    return sendFollowed(reply.type(contentType).headers(headers), async () => write(shown([empty], empty, numbered)));
+  }
   const reader = readerOf(context, id, first.log, gone);
   const pause = await reader.columns();
   async function* rows({ log, state, isOver, flaw }: News): AsyncGenerator<LogBatch> {
@@ -87,7 +94,7 @@ export async function followKeyed({
       reader.use(log);
     }
   }
-  reply.type(contentType).headers({ 'polaris-job': id, 'polaris-start': next.join() });
+  reply.type(contentType).headers(headers);
   return sendFollowed(reply, async () => write(shown(rows(first), pause, numbered, name === 'jsonl')));
 }
 

@@ -95,7 +95,6 @@ async function read(call: QueryCall<DatasetContext, typeof resultSchema>): Promi
   const isRefused = !result.isComplete && !query.partial && range === null && !isOpenEnded;
   const follows = follow && request.method !== 'HEAD';
   if (result.log !== null) {
-    // A follower counts the rows of each partition by a column, which an empty table lacks.
     if (result.log.schema === null && result.isComplete && !follows) return sendEmpty(call, result);
     const { followKeyed, sendKeyed } = await import('./keyed-result.ts');
     const keyed = { ...call, id, numbered, from };

@@ -251,6 +251,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob> & { keepsKinds?: undefi
   reportGapMs: optional(natural),
   joinsBatches: alwaysOn,
   isCollected: optional(flag),
+  keepsValues: optionalSince(SINCE.markedValues, flag),
 };
 
 type JobOrders = Pick<TaskOrder, keyof typeof ofJob> & {

@@ -111,6 +111,8 @@ export interface TaskOrder extends Range {
   readonly sharedCalls?: number;
   /** Only the job's Master reads the outputs, so they may be original rows (data/rows/original-rows.ts). */
   readonly isCollected?: boolean;
+  /** Outputs may have the hidden column that keeps their rows exact (data/rows/exact-rows.ts). */
+  readonly keepsValues?: boolean;
   /** The task begins only claimed points, although its delivery is at-least-once. Absent: false. */
   readonly isClaiming?: boolean;
   /**

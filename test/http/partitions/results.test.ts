@@ -145,8 +145,7 @@ test('a range and a wrong start are refused, and a result without rows is an emp
   await expect(csv(id, { from: [0, 2, 0] })).rejects.toMatchObject({ code: 'ROWS_DROPPED' });
   const empty = new KeyedJob(cluster);
   await empty.finish();
-  expect(await csv(empty.id, { follow: false })).toBe('');
-  await expect(csv(empty.id, { follow: true })).rejects.toMatchObject({ code: 'NO_RESULT' });
+  for (const follow of [false, true]) expect(await csv(empty.id, { follow })).toBe('');
 });
 
 test('Python follows across a lost connection, and reads keys', needs('python3'), async () => {

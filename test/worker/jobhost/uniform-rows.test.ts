@@ -72,7 +72,7 @@ function emit(file: RowFile, row: object, fidelity: Fidelity, point: number): bo
 
 test('a file has the bytes that the copies of its rows give', async () => {
   let directCount = 0;
-  const fidelities = fc.constantFrom<Fidelity>('columns', 'dates', 'originals');
+  const fidelities = fc.constantFrom<Fidelity>('columns', 'result', 'originals');
   const property = fc.asyncProperty(POINTS, fidelities, async ([first, points], fidelity) => {
     const file = new RowFile(path, undefined, MIB);
     const kept = [first];

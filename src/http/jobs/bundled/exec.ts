@@ -33,8 +33,9 @@ export const EXEC: Rules = {
     const { dataNames } = (await import('../../../worker/jobhost/process/program-command.ts')).metadataOf(spec);
     if (dataNames.length === 0) return;
     const { columnIndexOf } = await import('../../../worker/jobhost/process/program-template.ts');
+    const { visibleFields } = await import('../../../data/rows/exact-rows.ts');
     const file = input === null ? null : await arrowFileOf(await data.blobStore.open(input.hash));
-    const columns = file?.schema.fields.map(({ name }) => name) ?? null;
+    const columns = file && visibleFields(file.schema).map(({ name }) => name);
     for (const name of dataNames) columnIndexOf(name, columns);
   },
 };

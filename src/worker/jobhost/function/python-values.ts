@@ -8,12 +8,14 @@
 import type { Data, DataType, Field, FixedSizeList, RecordBatch } from 'apache-arrow';
 import { bitsOf, elementOf, kindOf, typeText, type Unit, unitOf } from '../../../data/arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../../../data/arrow/column-values.ts';
-import { plainReader, writtenKind } from '../../../data/rows/input-values.ts';
+import { hasExactColumn, withoutExact } from '../../../data/rows/exact-rows.ts';
+import { exactReader, hasFields, plainReader, writtenKind } from '../../../data/rows/input-values.ts';
+import { IN_COLUMN } from '../../../data/rows/tagged-json.ts';
 import { type ItemType, vectorOf } from '../../../data/rows/typed-lists.ts';
 import { hasSheetValues, isOptional, isSheetMoment } from '../../../data/text/as-written.ts';
 import { decimalCell, floatCell, floatText, momentCell } from '../../../data/text/spelled-cell.ts';
 import { shortestOf, textOf } from '../../../data/text/value-text.ts';
-import { Packed, referenced } from '../../../jobtype/code/map-values.ts';
+import { encodeValue, Packed, referenced } from '../../../jobtype/code/map-values.ts';
 import type { Buffers } from './python-pipe.ts';
 
 type Writer = (value: Value) => string;
@@ -33,8 +35,9 @@ const PYTHON_TIME = /^(?!0000)((?:\d{4}-\d\d-\d\dT?)?(?:(?!24)\d\d:\d\d:\d\d(?:\
  * The fields `names` and `columns` of a message, and `optional` for the columns whose nulls are missing keys.
  * @param isMap Python only decodes the bytes of a `map`, so it needs no copy of them
  */
-export function columnsJson(batches: readonly RecordBatch[] | null, buffers: Buffers, isMap: boolean): string {
-  if (batches === null) return '"names":null,"columns":null';
+export function columnsJson(stored: readonly RecordBatch[] | null, buffers: Buffers, isMap: boolean): string {
+  if (stored === null) return '"names":null,"columns":null';
+  const batches = stored.map(withoutExact);
   const fields = batches[0]?.schema.fields ?? [];
   const columns = fields.map((field, at) => {
     const filled = batches.filter(({ numRows }) => numRows > 0).map(({ data }) => data.children[at]!);
@@ -43,7 +46,29 @@ export function columnsJson(batches: readonly RecordBatch[] | null, buffers: Buf
   });
   const optional = fields.filter(isOptional).map(({ name }) => name);
   const lacking = optional.length === 0 ? '' : `,"optional":${JSON.stringify(optional)}`;
-  return `"names":${JSON.stringify(fields.map(({ name }) => name))},"columns":[${columns.join(',')}]${lacking}`;
+  return `"names":${JSON.stringify(fields.map(({ name }) => name))},"columns":[${columns.join(',')}]${lacking}${exactJson(stored)}`;
+}
+
+/** The field `exact`, which has null for each row that its columns give back (data/rows/exact-rows.ts). */
+function exactJson(batches: readonly RecordBatch[]): string {
+  if (!batches.some(({ schema }) => hasExactColumn(schema))) return '';
+  const rows = batches.flatMap((batch) => {
+    const read = exactReader(batch);
+    return Array.from({ length: batch.numRows }, (_, at) => partJson(read?.(at)));
+  });
+  return `,"exact":[${rows.join(',')}]`;
+}
+
+/** The empty tuple stands for IN_COLUMN, since JavaScript has no tuples. */
+function partJson(value: unknown): string {
+  if (value === IN_COLUMN) return '{"$tuple":[]}';
+  if (value instanceof Date) return timeJson(value.toJSON().includes('T') ? '$datetime' : '$date', value.toJSON());
+  if (Array.isArray(value)) return `[${Array.from(value, partJson).join(',')}]`;
+  if (typeof value === 'number' && !Number.isSafeInteger(value)) return floatJson(value);
+  if (!hasFields(value)) return encodeValue(value ?? null);
+  return `{"$dict":[${Object.entries(value)
+    .map(([key, item]) => `[${JSON.stringify(key)},${partJson(item)}]`)
+    .join(',')}]}`;
 }
 
 /**

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { RecordBatch } from 'apache-arrow';
 import type { Range } from '../../../base/types.ts';
 import { plainReader } from '../../../data/rows/input-values.ts';
+import { EXACT_COLUMN } from '../../../data/rows/plain-rows.ts';
 import { keysOf } from '../../../data/text/json-parser.ts';
 import { fieldOf, hasFields, type SentRows } from '../../../jobtype/calls/answer-matching.ts';
 import { decodeValue, Packed } from '../../../jobtype/code/map-values.ts';
@@ -22,7 +23,7 @@ export function sentRowsOf(
   const count = end - start;
   if (batches === null)
     return { count, columns: ['point'], value: (at) => points?.[at] ?? start + at, isSame: () => false };
-  const columns = batches[0]?.schema.fields.map(({ name }) => name) ?? [];
+  const columns = batches[0]?.schema.fields.map(({ name }) => name).filter((name) => name !== EXACT_COLUMN) ?? [];
   const readers = new Map(columns.map((name, index) => [name, columnReader(batches, index)]));
   const value = (at: number, column: string) => readers.get(column)?.(at);
   const isSame = (one: number, other: number) =>

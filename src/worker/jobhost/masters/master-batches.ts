@@ -19,7 +19,7 @@ import { BROADCAST_BYTES_MAX } from '../../../state/model/broadcast-tables.ts';
 import { batchesIn } from '../thread/data/plain-batches.ts';
 import { RowGroups } from '../thread/data/row-groups.ts';
 import { awaitSpoolRoom } from '../thread/data/spool-file.ts';
-import { resultBatches, stateBatches, storedBytesMin, tableBatches } from './master-rows.ts';
+import { exactResultBatches, resultBatches, stateBatches, storedBytesMin, tableBatches } from './master-rows.ts';
 
 /** Called after each batch, so that the time limit starts again. */
 export type Progressed = () => void;
@@ -35,6 +35,8 @@ export interface Conversion {
   readonly use?: keyof typeof CONVERSIONS;
   /** The rows come from a Master that gets plain values. */
   readonly isPlain?: boolean;
+  /** The next job gets the plain rows of a result as they were (data/rows/exact-rows.ts). */
+  readonly isExact?: boolean;
   /** A free path for spilled rows. Without it, they stay in memory. */
   readonly spillPath?: string | undefined;
   readonly progressed?: Progressed | undefined;
@@ -68,7 +70,8 @@ export async function* eachBatch(value: unknown, conversion: Conversion = {}): A
         throw new PolarisError('BAD_SCHEMA', 'it returned both plain rows and Arrow batches');
     }
     if (empty !== null && shape.schema === null && rows.isEmpty) yield empty;
-    yield* CONVERSIONS[conversion.use ?? 'result'](() => rows.read());
+    const { use = 'result', isPlain, isExact } = conversion;
+    yield* (use === 'result' && isPlain && isExact ? exactResultBatches : CONVERSIONS[use])(() => rows.read());
   } finally {
     rows.discard();
   }
@@ -117,7 +120,7 @@ class GatheredRows {
 
   #copy(rows: Rows): void {
     const { use = 'result', isPlain = false } = this.#conversion;
-    const plainFidelity = use === 'result' ? 'dates' : 'originals';
+    const plainFidelity = use === 'result' ? 'result' : 'originals';
     const copy = new PlainRows(rows, isPlain ? plainFidelity : 'columns');
     this.#storedBytesMin += storedBytesMin(copy.cells);
     checkSize(this.#storedBytesMin, BYTES_MAX[use]);

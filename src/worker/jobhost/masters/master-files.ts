@@ -79,8 +79,9 @@ export async function writeRows(
   rows: Batches,
   progressed: Progressed,
   isPlain = false,
+  isExact = false,
 ): Promise<boolean> {
-  return write(path, rows, { isPlain }, progressed);
+  return write(path, rows, { isPlain, isExact }, progressed);
 }
 
 /** Like `writeRows`, for a broadcast table. */

@@ -213,7 +213,10 @@ async function plan(called: Master, order: Order<'plan'>, isPlain: boolean): Pro
   if (typeof made !== 'object' || made?.inputRows === undefined) return { plan: made, hasRows: false };
   const { inputRows, ...rest } = made;
   const { writeRows } = await import('./master-files.ts');
-  return { plan: rest, hasRows: await writeRows(order.path, inputRows, progressed, isPlain) };
+  return {
+    plan: rest,
+    hasRows: await writeRows(order.path, inputRows, progressed, isPlain, order.edition !== undefined),
+  };
 }
 
 async function tables(called: Master, order: Order<'tables'>, isPlain: boolean): Promise<TableReturn[]> {
@@ -293,7 +296,7 @@ async function collect(instance: Instance, order: InstanceOrder): Promise<unknow
   // Imported on demand: Masters that do not collect need no Arrow.
   const { callFinish, saveState, writeRows } = await import('./master-files.ts');
   const finish = async () =>
-    writeRows(order.path, await callFinish(instance, contextOf(instance)), progressed, isPlain);
+    writeRows(order.path, await callFinish(instance, contextOf(instance)), progressed, isPlain, instance.isExact);
   const hasFile = await (order.kind === 'save'
     ? saveState(instance, order.path, progressed)
     : guard.during('finish', finish));

@@ -9,6 +9,8 @@ import type { Field, RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../../base/errors.ts';
 import { batchOfColumns, columnsIn } from '../../../data/arrow/column-builder.ts';
 import { fieldsOf, kindOf } from '../../../data/arrow/column-type.ts';
+import { exactBatches } from '../../../data/rows/exact-batches.ts';
+import { withExactColumnOf } from '../../../data/rows/exact-rows.ts';
 import { jsonValue } from '../../../data/rows/input-values.ts';
 import { hasJsonText } from '../../../data/rows/json-objects.ts';
 import { hasOriginals, needsOriginals, withoutOriginals } from '../../../data/rows/original-rows.ts';
@@ -22,10 +24,19 @@ import { isNumberList, itemsOf } from '../../../data/rows/typed-lists.ts';
 type ReadRows = () => Iterable<FlatRows>;
 
 /** Converts rows to batches with the columns that they would have in a job's result. */
-export function* resultBatches(rows: ReadRows): Generator<RecordBatch> {
+export function resultBatches(rows: ReadRows): Generator<RecordBatch> {
+  return ordinaryBatches(batchesOfRows(rows));
+}
+
+/** Like `resultBatches`, for a result whose rows the next job gets as they were. */
+export function exactResultBatches(rows: ReadRows): Generator<RecordBatch> {
+  return ordinaryBatches(exactBatches(rows));
+}
+
+function* ordinaryBatches(batches: Iterable<RecordBatch>): Generator<RecordBatch> {
   let schema: Schema | undefined;
-  for (const batch of checkedBatches(rows)) {
-    schema ??= asOrdinary(batch.schema);
+  for (const batch of checkedBatches(batches)) {
+    schema ??= withExactColumnOf(asOrdinary(batch.schema), batch.schema);
     yield fitted(batch, schema);
   }
 }
@@ -37,7 +48,7 @@ export function* resultBatches(rows: ReadRows): Generator<RecordBatch> {
  */
 export function* stateBatches(rows: ReadRows, reader = 'restore()'): Generator<RecordBatch> {
   let isChecked = false;
-  for (const batch of checkedBatches(rows)) {
+  for (const batch of checkedBatches(batchesOfRows(rows))) {
     // All batches have the same columns. Original rows come back as they were, whatever their columns hold.
     if (!isChecked && !hasOriginals(batch)) checkRows(rows, batch.schema.fields, reader);
     isChecked = true;
@@ -80,8 +91,8 @@ export function storedBytesMin(cells: Iterable<Cell>): number {
   return bytes;
 }
 
-function* checkedBatches(rows: ReadRows): Generator<RecordBatch> {
-  for (const batch of batchesOfRows(rows)) {
+function* checkedBatches(batches: Iterable<RecordBatch>): Generator<RecordBatch> {
+  for (const batch of batches) {
     if (batch.numCols > 0) yield batch;
     else
       throw new PolarisError(

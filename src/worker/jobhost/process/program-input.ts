@@ -60,7 +60,8 @@ type Write = (batches: AsyncIterable<RecordBatch>) => AsyncIterable<Uint8Array>;
 
 export async function writerOf(format: InputFormat): Promise<Write> {
   const write = await storedWriterOf(format);
-  if (format === 'jsonl') return write;
+  const { eachWithoutExact } = await import('../../../data/rows/exact-rows.ts');
+  if (format === 'jsonl') return (batches) => write(eachWithoutExact(batches));
   const { withUnquoted } = await import('../../../data/rows/shown-columns.ts');
   async function* unquoted(batches: BatchSource): BatchSource {
     for await (const batch of batches) yield withUnquoted(batch);

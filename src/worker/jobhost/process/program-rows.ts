@@ -8,6 +8,7 @@ import { readArrowStream } from '../../../data/arrow/arrow-stream.ts';
 import { sliceRows } from '../../../data/arrow/batch-cutter.ts';
 import { reader } from '../../../data/arrow/column-values.ts';
 import { bytesOf, sourceOf } from '../../../data/arrow/sources.ts';
+import { withoutExact } from '../../../data/rows/exact-rows.ts';
 import { fieldWriter } from '../../../data/text/json-writer.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { ALL_POINTS, selectionOf } from '../../../state/model/selection.ts';
@@ -50,7 +51,8 @@ export class ProgramRows {
   async *#read(start: Point): AsyncGenerator<ProgramRow> {
     const points = selectionOf(this.#order) ?? ALL_POINTS;
     const end = points.trim(start, points.cutAtGap(start, pointsOfOrder(this.#order).end, Number.MAX_SAFE_INTEGER)).end;
-    for await (const batch of readArrowStream(this.#reader.bytes({ of: 'input', start, end }))) yield* rowsOf(batch);
+    for await (const batch of readArrowStream(this.#reader.bytes({ of: 'input', start, end })))
+      yield* rowsOf(withoutExact(batch));
   }
 }
 

@@ -106,9 +106,14 @@ class Series:
         cells = zip(*columns) if columns else itertools.repeat((), order["end"] - order["start"])
         # A DataFrame or an array has every column in each row.
         optional = set(order.get("optional", ()))
-        if optional and not (self._setting.is_chunked and self._setting.chunk_as != "list"):
+        has_dicts = not self._setting.is_chunked or self._setting.chunk_as == "list"
+        if optional and has_dicts:
             return ({name: cell for name, cell in zip(names, row) if cell is not None or name not in optional} for row in cells)
-        return map(dict, map(zip, itertools.repeat(names), cells))
+        rows = map(dict, map(zip, itertools.repeat(names), cells))
+        if "exact" not in order:
+            return rows
+        pairs = zip(order["exact"], rows)
+        return (row if exact is None else _resolved(exact, row) if has_dicts else {**row, **_resolved(exact, row)} for exact, row in pairs)
 
     def _call(self, argument: Any) -> Any:
         setting = self._setting
@@ -178,3 +183,12 @@ def _snapshot(item: Any) -> Any:
 
 def _item_of(row: dict[str, Any]) -> Any:
     return decode(row["item"], row.get("buffers"))
+
+
+def _resolved(exact: Any, read: Any) -> Any:
+    """Replaces each empty tuple of `exact` by that part of the value that the columns give (src/data/rows/exact-rows.ts)."""
+    if type(exact) is dict and type(read) is dict:
+        return {key: _resolved(part, read.get(key)) for key, part in exact.items()}
+    if type(exact) is list and type(read) is list:
+        return list(map(_resolved, exact, read))
+    return read if type(exact) is tuple else exact

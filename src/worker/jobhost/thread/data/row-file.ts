@@ -4,11 +4,14 @@
  *
  * The rows go straight into columns while they are uniform. With the first other row, all of them move into groups.
  */
-import type { RecordBatch } from 'apache-arrow';
+import type { RecordBatch, Schema } from 'apache-arrow';
 import { assert } from '../../../../base/assert.ts';
 import type { Point, Range } from '../../../../base/types.ts';
 import { MIB } from '../../../../base/units.ts';
+import { batchOf } from '../../../../data/arrow/column-builder.ts';
 import { type Routing, withPartitions } from '../../../../data/keyed/routing.ts';
+import { exactBatches } from '../../../../data/rows/exact-batches.ts';
+import { exactSchema } from '../../../../data/rows/exact-rows.ts';
 import type { Fidelity, PlainRows } from '../../../../data/rows/plain-rows.ts';
 import { batchesOfRows } from '../../../../data/rows/row-batches.ts';
 import { UniformRows } from '../../../../data/rows/uniform-rows.ts';
@@ -28,6 +31,8 @@ export class RowFile {
   #uniform: UniformRows | null = null;
   readonly #origins = new OriginList();
   #roomBytes = 0;
+  /** The rows are those of a result that the next job gets as they were. */
+  isExact = false;
 
   /** @param heldBytesMax as for a SpoolFile */
   constructor(path: string, routing: Routing | undefined, heldBytesMax = 0) {
@@ -109,7 +114,12 @@ export class RowFile {
     this.#groups.add(rows);
   }
 
-  #batches(): Iterable<RecordBatch> {
-    return this.#uniform?.batches() ?? batchesOfRows(() => this.#groups.read());
+  *#batches(): Generator<RecordBatch> {
+    if (this.#uniform === null) return yield* (this.isExact ? exactBatches : batchesOfRows)(() => this.#groups.read());
+    let schema: Schema | undefined;
+    for (const batch of this.#uniform.batches()) {
+      schema ??= this.isExact ? exactSchema(batch.schema) : batch.schema;
+      yield batchOf(schema, batch.data.children, batch.numRows);
+    }
   }
 }

@@ -58,6 +58,8 @@ interface SegmentWriterOptions {
   readonly bytesMax?: number;
   /** Absent for a job without partitions. */
   readonly routing?: Routing | undefined;
+  /** All nodes know the column that keeps the rows of a result exact (data/rows/exact-rows.ts). */
+  readonly keepsValues?: boolean | undefined;
   /** Announces a complete segment to the node. */
   readonly sealed: (segment: SealedSegment) => void;
 }
@@ -236,6 +238,7 @@ export class SegmentWriter {
     this.#segment ??= this.#begin(work.since ?? work.start, null);
     const { file } = this.#segment;
     assert(file instanceof RowFile, 'batches and plain rows are not mixed');
+    file.isExact = this.#options.keepsValues === true && rows.fidelity === 'result';
     try {
       file.add(rows, work);
     } catch (thrown) {

@@ -8,6 +8,7 @@ import type { RecordBatch, Table } from 'apache-arrow';
 import { LRUCache } from 'lru-cache';
 import type { Handle } from '../../../../base/tables/handle.ts';
 import { MIB } from '../../../../base/units.ts';
+import { withoutExact } from '../../../../data/rows/exact-rows.ts';
 import { withObjects } from '../../../../data/rows/json-objects.ts';
 import { tableRows, withoutOriginals } from '../../../../data/rows/original-rows.ts';
 import { viewedTable } from '../../../../jobtype/views/arrow-views.ts';
@@ -36,7 +37,7 @@ export class SharedTable {
 
   /** All tasks get the same object. */
   get arrow(): Table {
-    this.#arrow ??= viewedTable(this.#batches.map((batch) => withObjects(withoutOriginals(batch))));
+    this.#arrow ??= viewedTable(this.#batches.map((batch) => withObjects(withoutExact(withoutOriginals(batch)))));
     return this.#arrow;
   }
 

@@ -10,6 +10,7 @@ import type { Routing } from '../../../../data/keyed/routing.ts';
 import type { Fidelity } from '../../../../data/rows/plain-rows.ts';
 import type { FoundCheckpoint } from '../../../../jobtype/checkpoint-plan.ts';
 import type { CheckpointStore } from '../../../../jobtype/pipeline.ts';
+import type { TaskOrder } from '../../../../protocol/wire/messages.ts';
 import type { BypassedRange } from '../../../../state/model/bypassed.ts';
 import type { LateOutcome } from '../../../../state/model/overtaken.ts';
 import type { DataAnswer, InputSource } from '../../protocol/data-messages.ts';
@@ -60,7 +61,7 @@ export interface TaskData {
 }
 
 export interface ThreadDataOptions extends InputReaderOptions {
-  readonly order: TablesOfJob;
+  readonly order: TablesOfJob & Pick<TaskOrder, 'keepsValues'>;
   readonly hasInput: boolean;
   /** Returns the routing of the job type, once that is loaded; undefined without partitions. */
   readonly routing: () => Routing | undefined;
@@ -160,6 +161,7 @@ export class ThreadData implements TaskData {
     this.#segmentWriter ??= new SegmentWriter({
       ...this.#options,
       routing: routing(),
+      keepsValues: this.#options.order.keepsValues,
       sealed: (segment) => send({ kind: 'sealed', ...segment }),
     });
     await this.emit(batch, work);

@@ -77,10 +77,17 @@ export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTas
 
 /** Returns the rarely used fields that the order has, or null if it has none. */
 function rareFieldsOf(order: WorkOrder): Partial<WorkOrder> | null {
-  const { traceparent, width, metered, mayOvertake, sharedCalls, keptKeys, isCollected } = order;
-  const given = Object.entries({ traceparent, width, metered, mayOvertake, sharedCalls, keptKeys, isCollected }).filter(
-    ([, value]) => value !== undefined,
-  );
+  const { traceparent, width, metered, mayOvertake, sharedCalls, keptKeys, isCollected, keepsValues } = order;
+  const given = Object.entries({
+    traceparent,
+    width,
+    metered,
+    mayOvertake,
+    sharedCalls,
+    keptKeys,
+    isCollected,
+    keepsValues,
+  }).filter(([, value]) => value !== undefined);
   return given.length === 0 ? null : Object.fromEntries(given);
 }
 

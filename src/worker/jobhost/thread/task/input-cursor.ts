@@ -19,6 +19,8 @@ export class InputCursor {
   #count = 0;
   /** Null until the current batch is prepared for single rows. */
   #rowAt: ((index: number) => object) | null = null;
+  /** Null until it is prepared for code that reads its columns. */
+  #columns: RecordBatch | null = null;
 
   constructor(point: Point, batches: AsyncIterable<RecordBatch>, values: TaskValues, signal: AbortSignal) {
     this.point = point;
@@ -45,14 +47,14 @@ export class InputCursor {
   /** Reads until `takeBatch` has rows. Resolves with their number, which is 0 at the end of the input. */
   async awaitBatch(): Promise<number> {
     const batch = await this.#fill();
-    if (batch !== null && this.#at === 0) await this.#values.prepare(batch);
+    if (batch !== null) this.#columns ??= await this.#values.prepare(batch);
     return this.#count - this.#at;
   }
 
   takeBatch(count: number): RecordBatch {
     this.point += count;
     this.#at += count;
-    return this.#batch!.slice(this.#at - count, this.#at);
+    return this.#columns!.slice(this.#at - count, this.#at);
   }
 
   async close(): Promise<void> {
@@ -67,6 +69,7 @@ export class InputCursor {
         if (done === true) return null;
         this.#batch = batch;
         this.#rowAt = null;
+        this.#columns = null;
         this.#at = 0;
         this.#count = batch.numRows;
       }

@@ -156,7 +156,7 @@ export class TaskState {
 
   get fidelity(): Fidelity {
     if (!this.values.isPlain) return 'columns';
-    return this.options.order.isCollected === true ? 'originals' : 'dates';
+    return this.options.order.isCollected === true ? 'originals' : 'result';
   }
 
   requireData(): TaskData {

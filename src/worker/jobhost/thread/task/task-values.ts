@@ -30,6 +30,16 @@ let shownColumns: typeof import('../../../../data/rows/shown-columns.ts') | unde
 let inputValues: typeof import('../../../../data/rows/input-values.ts') | undefined;
 let inputWarnings: typeof import('../../../../data/rows/input-warnings.ts') | undefined;
 
+/** Removes what only readers of plain values understand: a hidden column, and the quotes in mixed columns. */
+async function withUnquoted(batch: RecordBatch): Promise<RecordBatch> {
+  shownColumns ??= await import('../../../../data/rows/shown-columns.ts');
+  return shownColumns.withUnquoted(batch);
+}
+
+export async function* asColumns(batches: AsyncIterable<RecordBatch>): AsyncGenerator<RecordBatch> {
+  for await (const batch of batches) yield await withUnquoted(batch);
+}
+
 export class TaskValues {
   /** Whether the code gets plain values. */
   isPlain = false;
@@ -44,24 +54,24 @@ export class TaskValues {
     this.#options = options;
   }
 
-  /** Prepares a batch of the input that the code gets as it is. */
-  async prepare(batch: RecordBatch): Promise<void> {
+  /** Returns a batch of the input for code that reads its columns. */
+  async prepare(stored: RecordBatch): Promise<RecordBatch> {
     arrowViews ??= await import('../../../../jobtype/views/arrow-views.ts');
+    const batch = await withUnquoted(stored);
     arrowViews.prepareViews(batch);
     this.#sampleInput(() => (at) => batch.get(at)!, batch.numRows);
     // Job types with Arrow's views have got these warnings at the submit.
-    if (!this.isPlain) return;
+    if (!this.isPlain) return batch;
     inputWarnings ??= await import('../../../../data/rows/input-warnings.ts');
     const { jobTypeWarnings } = inputWarnings;
     for (const warning of jobTypeWarnings(batch.schema.fields)) this.#options.warn(`in Arrow batches, ${warning}`);
+    return batch;
   }
 
   /** Returns the reader of the rows in a batch of the input. */
   async rowsIn(batch: RecordBatch): Promise<ReadRow> {
     if (!this.isPlain) {
-      shownColumns ??= await import('../../../../data/rows/shown-columns.ts');
-      const viewed = shownColumns.withUnquoted(batch);
-      await this.prepare(viewed);
+      const viewed = await this.prepare(batch);
       return (at) => must(viewed.get(at), 'a batch has each of its rows');
     }
     inputValues ??= await import('../../../../data/rows/input-values.ts');

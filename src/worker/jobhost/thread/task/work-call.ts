@@ -24,6 +24,7 @@ import { concurrencyOf } from '../../../../jobtype/each-declaration.ts';
 import { ONE_REQUEST, type Taken } from '../../../../jobtype/meter.ts';
 import type { BatchTask, CheckpointStore } from '../../../../jobtype/pipeline.ts';
 import { EACH_MISTAKES } from '../../../../jobtype/work-mistakes.ts';
+import { isFunction } from '../../../../state/model/job-code.ts';
 import type { Delivery } from '../../../../state/model/job-types.ts';
 import type { CallTimers } from '../../protocol/work-timer.ts';
 import type { CallBounds } from './call-bounds.ts';
@@ -33,6 +34,7 @@ import { PendingEmits } from './pending-emits.ts';
 import { PieceLoop } from './piece-loop.ts';
 import { type Performer, TaskEach } from './task-each.ts';
 import type { TaskState } from './task-state.ts';
+import { asColumns } from './task-values.ts';
 import { openWindow } from './thread-window.ts';
 
 type Metadata = Readonly<Record<string, Json>>;
@@ -297,7 +299,9 @@ export class WorkCall implements BatchTask, BundledTask<Metadata> {
   }
 
   input(): AsyncIterable<RecordBatch> {
-    return this.#task.requireData().rows(this.#call.first, this.end);
+    const batches = this.#task.requireData().rows(this.#call.first, this.end);
+    // The job type that calls a function makes plain values of the batches.
+    return isFunction(this.#task.options.order.code) ? batches : asColumns(batches);
   }
 
   /** Resolves with an array of plain values, or with an Arrow table. The type of the code's task says which. */
