@@ -52,6 +52,9 @@ describe.each([true, false])('JSON with asWritten %s', (asWritten) => {
         { id: 2, count: null },
       ],
     ],
+    ['a key stays missing beside a null', [{ id: 1, count: null }, { id: 2 }]],
+    ['a nested key stays missing', [{ user: { a: 1, tags: [{ x: null }, {}] } }, { user: { b: 'b', tags: [] } }]],
+    ['a late key stays missing beside a null', [...full, { id: 1, count: null }, { id: 2 }]],
     ['a key that only a late row lacks stays missing', [...full, { id: 2 }]],
   ])('%s', async (_, rows) => {
     const text = rows.map((row) => JSON.stringify(row)).join('\n');

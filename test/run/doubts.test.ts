@@ -94,15 +94,12 @@ test('a search that finds nothing and leaves a timer gets no doubt', nightly(), 
   expect(lastLine).toMatch(/^Verified: [^;]*$/);
 });
 
-test('plain values warn of keys that are both missing and null, and of numbers that a batch has as text', async () => {
+test('plain values warn of numbers that a batch has as text', async () => {
   const cwd = testDirectory();
   const code = `export class Client {
     async work(task) { for await (const { batch } of task.batches()) await task.emit({ rows: batch.numRows }); }
   }`;
   expect((await run(code, cwd)).stderr).toContain('in Arrow batches, the job type gets price as text');
-  writeFileSync(join(cwd, 'rows.jsonl'), '{"id":1}\n{"id":2,"count":null}\n');
-  const { stderr } = await polarisIn(cwd, ['run', './type', '--input', 'rows.jsonl']);
-  expect(stderr).toContain('some rows lack "count" and others have null, so the job type gets null for both');
 });
 
 test('an empty result is an empty table and an empty input for the next job', async () => {

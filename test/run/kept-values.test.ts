@@ -24,9 +24,9 @@ async function resultOf(cwd: string, emit: string): Promise<string> {
 
 test('a Python function does not get a key that its JSON line lacks', needs('python3'), async () => {
   const cwd = testDirectory();
-  writeFileSync(join(cwd, 'rows.jsonl'), '{"count":2,"note":null}\n{"note":null}\n');
+  writeFileSync(join(cwd, 'rows.jsonl'), '{"count":2,"note":null}\n{"note":null}\n{}\n');
   writeFileSync(join(cwd, 'keys.py'), 'def keys(row):\n    return {"keys": " ".join(row)}\n');
-  expect(await column(cwd, 'keys', ['./keys.py:keys', '--input', 'rows.jsonl'])).toEqual(['count note', 'note']);
+  expect(await column(cwd, 'keys', ['./keys.py:keys', '--input', 'rows.jsonl'])).toEqual(['count note', 'note', '']);
 });
 
 test('the next run gets the mixed values and typed arrays of a result', async () => {
@@ -36,6 +36,27 @@ test('the next run gets the mixed values and typed arrays of a result', async ()
   expect(await column(cwd, 'is', ['./kinds.mjs', '--input', result])).toEqual(
     ['number', 'string', 'string', 'boolean'].map((type) => [type, 'Float32Array']),
   );
+});
+
+test('the next run gets the Dates, bigints and missing keys of a result, and a program gets its columns', async () => {
+  const cwd = testDirectory();
+  const result = await resultOf(cwd, 'await task.emit([{ v: new Date(5) }, { v: 2n }, { v: null }, { w: 1 }][n])');
+  const source = "import { inspect } from 'node:util'; export default (row) => ({ is: inspect(row) });";
+  writeFileSync(join(cwd, 'show.mjs'), source);
+  const shown = ['{ v: 1970-01-01T00:00:00.005Z }', '{ v: 2n }', '{ v: null }', '{ w: 1 }'];
+  expect(await column(cwd, 'is', ['./show.mjs', '--input', result])).toEqual(shown);
+  const { stdout, stderr } = await polarisIn(cwd, [
+    'run',
+    'exec',
+    '--input',
+    result,
+    '--set',
+    'stdin=jsonl',
+    '--',
+    'cat',
+  ]);
+  expect(stdout, stderr).toContain('1970');
+  expect(stdout).not.toContain('polaris.');
 });
 
 test('the result of a run that has emitted nothing is an input without rows', async () => {

@@ -40,7 +40,6 @@ import { createTransferView, withProgress } from '../terminal/transfer-progress.
 import { warn } from '../terminal/warnings.ts';
 import { ContentCheck } from './request/content-check.ts';
 import { KeptBytes } from './request/kept-bytes.ts';
-import { missingAsNull } from './request/missing-keys.ts';
 
 export const INPUT_OPTIONS: OptionTable = {
   input: valueOption('File, dataset or stream, or - for stdin; each row is one point'),
@@ -170,10 +169,6 @@ export async function readInput(
       whileStored(client, name, () => put(client, name), submit).catch((thrown: unknown) => {
         throw /[,;\t]/.test(first[0] ?? '') ? withCsvAdvice(label, thrown) : thrown;
       }),
-    warnOfNulls() {
-      const blurred = reportedKeys?.filter(({ hasNull }) => hasNull) ?? [];
-      if (blurred.length > 0) warnOfInput(missingAsNull(blurred));
-    },
     async asText(wanted) {
       const given = (await import('../../data/text/parse-types.ts')).parseTypes(options.types ?? null);
       const columns = wanted.filter((column) => !Object.hasOwn(given, column));
@@ -222,15 +217,16 @@ async function readHere<T>(
   { contentType, types, ...reading }: Content['options'],
   use: (batches: BatchSource) => Promise<T>,
 ): Promise<T> {
-  const [{ readBody }, { formatOf }, { parseTypes }, { ANY_TABLE }] = await Promise.all([
+  const [{ readBody }, { formatOf }, { parseTypes }, { ANY_TABLE }, { eachWithoutExact }] = await Promise.all([
     import('../../data/conversion/read-body.ts'),
     import('../../data/formats.ts'),
     import('../../data/text/parse-types.ts'),
     import('../../data/table-limits.ts'),
+    import('../../data/rows/exact-rows.ts'),
   ]);
   const options = { ...reading, format: formatOf(contentType), types: parseTypes(types ?? null), marksValues: true };
   const headers = { 'content-type': contentType };
-  const read = async (batches: BatchSource) => ({ value: await use(batches) });
+  const read = async (batches: BatchSource) => ({ value: await use(eachWithoutExact(batches)) });
   return (await readBody(headers, body, { ...options, spoolDir: tmpdir(), limits: ANY_TABLE }, read)).value;
 }
 

@@ -87,13 +87,13 @@ export const jobSubmit: CliCommand = {
       hasOwnRows || typed.input !== undefined,
       hasOwnRows || !namesType(given),
     );
-    const withRows = async <T>(submit: (complete: Submission, input?: Input) => Promise<T>): Promise<T> => {
+    const withRows = async <T>(submit: (complete: Submission) => Promise<T>): Promise<T> => {
       const input = await (hasOwnRows ? (lists?.read(io) ?? readInput(io, args, '-')) : fileInput(io, args, client));
       if (input === null) return submit(request).catch((thrown) => Promise.reject(missingInput(request.input, thrown)));
       try {
         // A script that has forgotten its range must not get an empty job.
         if (isPiped && input.rows === 0) throw noInput(fileOption);
-        return await input.store(client, (name) => submit({ ...request, input: name }, input));
+        return await input.store(client, (name) => submit({ ...request, input: name }));
       } finally {
         await input.dispose();
       }
@@ -103,11 +103,7 @@ export const jobSubmit: CliCommand = {
     }
     const traceparent = io.environment['TRACEPARENT'];
     const options = { ...(traceparent !== undefined && { traceparent }), ...reportingCode(io, request.code) };
-    const job = await withRows(async (complete, input) => {
-      const submitted = await client.submit(complete, options);
-      if (submitted.plainValues) input?.warnOfNulls?.();
-      return submitted;
-    });
+    const job = await withRows((complete) => client.submit(complete, options));
     printWarnings(io, job);
     printAnswer(io, args, job, () => `${job.id}\n`);
     if (args['wait'] !== true) return 0;

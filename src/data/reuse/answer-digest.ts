@@ -5,6 +5,7 @@
  */
 import { hash } from 'node:crypto';
 import type { RangeJson } from '../../protocol/api/jobs.ts';
+import { withoutExact } from '../rows/exact-rows.ts';
 import { plainReader } from '../rows/input-values.ts';
 import { NO_ROW } from './match-rows.ts';
 import type { Matched } from './reuse-plan.ts';
@@ -27,7 +28,8 @@ export async function digestAnswers(
   }
   let sum = 0n;
   const whole = [{ start: 0, end: sources.length }];
-  for await (const [, { schema, data, numRows }] of placedAnswers(earlier, targets, whole, null, signal)) {
+  for await (const [, batch] of placedAnswers(earlier, targets, whole, null, signal)) {
+    const { schema, data, numRows } = withoutExact(batch);
     const columns = schema.fields.map((field, at) => ({
       name: field.name,
       read: plainReader(field, data.children[at]!),

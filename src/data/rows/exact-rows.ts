@@ -1,5 +1,5 @@
 /**
- * Gives the next job the rows of a result as they were emitted.
+ * Gives code the rows of a result as they were emitted, and those of a JSON file with the keys that they had.
  *
  * A result is a table, which people download. Its columns cannot tell a missing key from null, and a mixed column has
  * only the values of JSON. If that changes a row, the table also has EXACT_COLUMN, with the row as tagged JSON. Each
@@ -142,6 +142,7 @@ function cellReader(batch: RecordBatch, asRead: AsRead): (name: string, at: numb
 
 /** Replaces each part of `value` that is the same in `read` by IN_COLUMN. The inverse of `resolved`. */
 function difference(value: unknown, read: unknown): unknown {
+  if (value === IN_COLUMN) return value;
   if (Array.isArray(value) && Array.isArray(read)) {
     const items = value.map((item, at) => difference(item, read[at]));
     return items.filter((item) => item === IN_COLUMN).length === read.length ? IN_COLUMN : items;

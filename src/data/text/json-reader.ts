@@ -36,6 +36,7 @@ import { columnCount, jsonText, mergeShapes, ShapeError, shapeOf, shapeType, toV
 import { decodedLength, LONG_STRING_BYTES, type LongStrings, splitLongStrings } from './json-strings.ts';
 import { KeyCounts } from './key-counts.ts';
 import { GROWING_KEYS, KeyGrowth } from './key-growth.ts';
+import { withKeyLists } from './key-lists.ts';
 import { LateTypeError } from './late-type.ts';
 import { CHARSET_ADVICE, LONG_LINE_BYTES, readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { mayBeRounded, roundedCells } from './rounded-json.ts';
@@ -93,6 +94,8 @@ type TakesText = (name: string) => boolean;
 export interface JsonShapes extends ReadonlyMap<string, ColumnShape> {
   /** The keys that some objects of the whole file lack, and none has as null. */
   readonly optional?: ReadonlySet<string> | undefined;
+  /** Other keys are missing too, so EXACT_COLUMN lists the keys of each row. */
+  readonly listsKeys?: boolean;
   /** The types of the columns whose numbers a float would round. */
   readonly decimals?: GivenTypes;
 }
@@ -111,19 +114,26 @@ export async function* readJsonLines(
   let rounded: readonly ChangedCell[] = [];
   const takesText: TakesText = (name) => columns?.texts.has(name) === true;
   const emptyLines = new EmptyLines();
-  const keys = keyCountsFor(reading);
+  const keys = keyCountsFor(reading, types);
+  let listsKeys = inferred?.listsKeys;
   let optional = inferred?.optional;
   for await (const chunk of chunksOf(readRows(source, types, reading, takesText, emptyLines))) {
     keys?.add(chunk);
     if (keys !== null && reading.marksValues === true && inferred?.optional === undefined) {
       optional ??= keys.optional();
+      listsKeys ??= needsKeyList(keys, reading);
       requireSameOptional(optional, keys.optional(), chunk);
+      if (!listsKeys && needsKeyList(keys, reading)) throw lateKeyError(keys.ambiguous()!, chunk);
     }
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten, optional);
     if (asWritten) noteBlurred(changed, columns.shapes, chunk);
     else if (rounded.length === 0) rounded = roundedCells(chunk, types, asked);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
-    for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), reading);
+    for (let at = 0; at < chunk.length; at += rowsMax) {
+      const rows = chunk.slice(at, at + rowsMax);
+      const made = batch(columns, rows, reading);
+      yield listsKeys === true ? withKeyLists(made, rows) : made;
+    }
   }
   if (keys !== null && asWritten) reading.onMissingKeys?.(keys.missing());
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
@@ -134,18 +144,27 @@ export async function* readJsonLines(
 }
 
 /** Keys are not counted if empty lines become rows, since each would look like an object that lacks all keys. */
-function keyCountsFor({ asWritten, marksValues, emptyLines }: Reading): KeyCounts | null {
-  return (asWritten === true || marksValues === true) && emptyLines !== true ? new KeyCounts() : null;
+function keyCountsFor({ asWritten, marksValues, emptyLines }: Reading, types: GivenTypes): KeyCounts | null {
+  if ((asWritten !== true && marksValues !== true) || emptyLines === true) return null;
+  return new KeyCounts((name) => asWritten !== true && givenType(types, name) === undefined);
+}
+
+/** The files of a folder get other columns when they are joined. */
+function needsKeyList(keys: KeyCounts, { isPart }: Reading): boolean {
+  return isPart !== true && keys.ambiguous() !== undefined;
 }
 
 /** @throws LateTypeError if the marks of the first rows do not fit the rows so far */
 function requireSameOptional(marked: ReadonlySet<string>, found: ReadonlySet<string>, rows: readonly JsonRow[]): void {
   const name = [...marked, ...found].find((one) => marked.has(one) !== found.has(one));
-  if (name === undefined) return;
+  if (name !== undefined) throw lateKeyError(name, rows);
+}
+
+function lateKeyError(name: string, rows: readonly JsonRow[]): LateTypeError {
   const place = `After line ${rows[0]!.line - 1}, the key ${excerpt(name)}`;
   const advice = 'put the folder of the file as a dataset, which reads all rows first';
   const detail = `${place} is missing or null, unlike in the first rows; ${advice}.`;
-  throw new LateTypeError(new PolarisError('BAD_DATA', detail));
+  return new LateTypeError(new PolarisError('BAD_DATA', detail));
 }
 
 /** Records the first number or boolean of each `blurred` column, which would reach job code as a string. */
@@ -165,7 +184,7 @@ export async function inferJson(
   reading: Reading = {},
 ): Promise<JsonShapes> {
   const inference = new Inference(types);
-  const keys = reading.marksValues === true ? keyCountsFor(reading) : null;
+  const keys = reading.marksValues === true ? keyCountsFor(reading, types) : null;
   const digits = reading.asWritten === true || reading.isAppend === true ? null : new DecimalColumns();
   for await (const rows of readRows(source, types, reading, () => false)) {
     inference.add(rows);
@@ -175,7 +194,11 @@ export async function inferJson(
   const { shapes } = inference;
   // A fraction whose nearest float is whole has the shape of an integer.
   const decimals = digits?.types((name) => ['float', 'int'].includes(shapes.get(name)?.kind ?? '')) ?? {};
-  return Object.assign(shapes, { optional: keys?.optional(), decimals });
+  return Object.assign(shapes, {
+    optional: keys?.optional(),
+    listsKeys: keys !== null && needsKeyList(keys, reading),
+    decimals,
+  });
 }
 
 function addNumbers(digits: DecimalColumns, row: JsonObject, text: string): void {

@@ -23,8 +23,6 @@ export interface Input {
    * early.
    */
   store<T>(client: Pick<RunClient, 'datasets'>, submit: (name: string) => Promise<T>): Promise<T>;
-  /** After `store`, for a job type with plain values: warns if it gets null for keys that JSON objects lack. */
-  warnOfNulls?(): void;
   /**
    * Returns the same rows with these columns as text, unless the user has given their types or the format has its own.
    */

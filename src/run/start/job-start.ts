@@ -248,11 +248,7 @@ function submitJob(invocation: Invocation, decision: NewJob, given: Submission):
   const { host, engine, work, signal } = invocation;
   signal.throwIfAborted();
   const options = { traceparent: host.environment['TRACEPARENT'], ...host.reportingCode(given.code) };
-  const submit = async (complete: Submission): Promise<JobJson> => {
-    const job = await engine.client.submit(complete, options);
-    if (job.plainValues) work.input?.warnOfNulls?.();
-    return job;
-  };
+  const submit = (complete: Submission): Promise<JobJson> => engine.client.submit(complete, options);
   const { reason, repeated } = decision;
   const request = withOwnLabels(
     invocation,

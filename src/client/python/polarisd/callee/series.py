@@ -107,7 +107,7 @@ class Series:
         # A DataFrame or an array has every column in each row.
         optional = set(order.get("optional", ()))
         has_dicts = not self._setting.is_chunked or self._setting.chunk_as == "list"
-        if optional and has_dicts:
+        if optional and has_dicts and "exact" not in order:
             return ({name: cell for name, cell in zip(names, row) if cell is not None or name not in optional} for row in cells)
         rows = map(dict, map(zip, itertools.repeat(names), cells))
         if "exact" not in order:

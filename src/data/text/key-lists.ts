@@ -1,0 +1,33 @@
+/**
+ * Records which keys each JSON object had, for a table whose nulls do not tell (key-counts.ts).
+ */
+import { type DataType, type RecordBatch, Utf8 } from 'apache-arrow';
+import { batchOf, nullColumn } from '../arrow/column-builder.ts';
+import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
+import { withExactColumn, withSources } from '../rows/exact-rows.ts';
+import { IN_COLUMN } from '../rows/tagged-json.ts';
+import { entriesOf, isObject, type Json, type JsonObject } from './json-parser.ts';
+import type { Row } from './row-chunks.ts';
+
+/** Appends EXACT_COLUMN to the batch of these rows. */
+export function withKeyLists({ schema, data, numRows }: RecordBatch, rows: readonly Row<JsonObject>[]): RecordBatch {
+  const listed = batchOf(withExactColumn(schema), [...data.children, nullColumn(new Utf8(), numRows)], numRows);
+  const outline = outlineFor(data.type);
+  return withSources(
+    listed,
+    (at) => outline(rows[at]!.row) as Record<string, unknown>,
+    (columns) => columns,
+  );
+}
+
+/** Returns a function that keeps the objects of a value, and replaces all other parts by IN_COLUMN. */
+function outlineFor(type: DataType): (json: Json) => unknown {
+  if (kindOf(type) === 'struct') {
+    const outlines = new Map(fieldsOf(type).map((field) => [field.name, outlineFor(field.type)]));
+    const part = ([name, item]: readonly [string, Json]) => [name, outlines.get(name)?.(item)];
+    return (json) => (isObject(json) ? Object.fromEntries(Array.from(entriesOf(json), part)) : IN_COLUMN);
+  }
+  if (kindOf(type) !== 'list' || fieldsOf(elementOf(type).type).length === 0) return () => IN_COLUMN;
+  const outline = outlineFor(elementOf(type).type);
+  return (json) => (Array.isArray(json) ? json.map(outline) : IN_COLUMN);
+}
