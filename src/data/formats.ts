@@ -15,6 +15,7 @@ import type { BatchSource, ByteSource } from './arrow/sources.ts';
 import { isKnownCharset } from './decode-text.ts';
 import { readParquet } from './parquet/parquet-reader.ts';
 import { writeParquet } from './parquet/parquet-writer.ts';
+import { withKeyLists } from './rows/key-lists.ts';
 import { spool } from './spool.ts';
 import type { Reading } from './text/as-written.ts';
 import { inferCsv, readCsv } from './text/csv-reader.ts';
@@ -86,10 +87,10 @@ export const FORMATS: readonly Format[] = [
     name: 'jsonl',
     mediaTypes: ['application/x-ndjson', 'application/jsonl', 'application/jsonlines', 'application/x-jsonlines'],
     isText: true,
-    read: (source, options) => readJsonLines(source, options.types, options.expected, options),
+    read: (source, options) => readJsonLines(source, options.types, options.expected, options, withKeyLists),
     infer: async (source, options) => {
       const shapes = await inferJson(source, options.types, options);
-      return (again) => readJsonLines(again, options.types, shapes, options);
+      return (again) => readJsonLines(again, options.types, shapes, options, withKeyLists);
     },
     write: writeJsonLines,
   },

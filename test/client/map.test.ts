@@ -67,10 +67,10 @@ test('with amend, the items that are left get the new order of params', async ()
     return first;
   };`;
   const code = join(project({ 'first.js': source }), 'first.js');
-  const firstOf = (rules: Record<string, number>) =>
-    collect(connect().map(code, [1, 2], { params: { rules }, amend: true }));
+  const firstOf = (rules: Record<string, number>, amend = false) =>
+    collect(connect().map(code, [1, 2], { params: { rules }, amend }));
   expect((await firstOf({ b: 1, a: 2 })).thrown).toBeInstanceOf(RowFailedError);
-  expect(await firstOf({ a: 2, b: 1 })).toEqual({ answers: ['b', 'a'] });
+  expect(await firstOf({ a: 2, b: 1 }, true)).toEqual({ answers: ['b', 'a'] });
 });
 
 test('a failed item throws with its input after the answers before it, and the same call runs only that item again', async () => {

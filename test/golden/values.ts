@@ -860,7 +860,7 @@ function withOptionalFields(message: WireMessage, version: number): WireMessage 
       return { ...message, results: message.results.map((one) => ({ ...one, reportGapMs: 40 })) };
     case 'leases': {
       const services = { ...SERVICE_ORDER, countsAnswers: true };
-      const fields = { ...ORDER_FIELDS, ...(version >= 14 && { edition: 14, services }) };
+      const fields = { ...ORDER_FIELDS, ...(version >= 14 && { edition: 14, services, keepsValues: true }) };
       return { ...message, orders: message.orders.map((order) => ({ ...order, ...fields })) };
     }
     default:

@@ -18,7 +18,9 @@ async function resultOf(cwd: string, emit: string): Promise<string> {
   mkdirSync(join(cwd, 'type'));
   const code = `export class Client { async work(task) { for await (const n of task.points()) ${emit}; } }`;
   writeFileSync(join(cwd, 'type/index.js'), code);
-  const { stderr } = await polarisIn(cwd, ['run', './type', '--start', '0', '--end', '4', '--option', 'taskSize=1']);
+  const words = ['run', './type', '--start', '0', '--end', '4', '--option', 'taskSize=1', '-o', 'jsonl'];
+  const { exit, stderr } = await polarisIn(cwd, words);
+  expect(exit, stderr).toBe(0);
   return `${/\(job (\S+)\)$/.exec(stderr.trim())![1]}.result`;
 }
 

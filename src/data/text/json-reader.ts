@@ -36,7 +36,6 @@ import { columnCount, jsonText, mergeShapes, ShapeError, shapeOf, shapeType, toV
 import { decodedLength, LONG_STRING_BYTES, type LongStrings, splitLongStrings } from './json-strings.ts';
 import { KeyCounts } from './key-counts.ts';
 import { GROWING_KEYS, KeyGrowth } from './key-growth.ts';
-import { withKeyLists } from './key-lists.ts';
 import { LateTypeError } from './late-type.ts';
 import { CHARSET_ADVICE, LONG_LINE_BYTES, readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { mayBeRounded, roundedCells } from './rounded-json.ts';
@@ -100,12 +99,16 @@ export interface JsonShapes extends ReadonlyMap<string, ColumnShape> {
   readonly decimals?: GivenTypes;
 }
 
-/** @param inferred the shapes of the whole file if it was read before, or of the table that it continues */
+/**
+ * @param inferred the shapes of the whole file if it was read before, or of the table that it continues
+ * @param withKeyLists records the keys of each row, if the marks of the columns cannot (rows/key-lists.ts)
+ */
 export async function* readJsonLines(
   source: ByteSource,
   given: GivenTypes = {},
   inferred?: JsonShapes,
   reading: Reading = {},
+  withKeyLists: (batch: RecordBatch, rows: readonly Row<JsonObject>[]) => RecordBatch = (batch) => batch,
 ): BatchSource {
   const { asWritten = false, isAppend = false, asked = given } = reading;
   const types = { ...inferred?.decimals, ...given };

@@ -1,13 +1,13 @@
 /**
- * Records which keys each JSON object had, for a table whose nulls do not tell (key-counts.ts).
+ * Records which keys each JSON object had, for a table whose nulls do not tell (text/key-counts.ts).
  */
 import { type DataType, type RecordBatch, Utf8 } from 'apache-arrow';
 import { batchOf, nullColumn } from '../arrow/column-builder.ts';
 import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
-import { withExactColumn, withSources } from '../rows/exact-rows.ts';
-import { IN_COLUMN } from '../rows/tagged-json.ts';
-import { entriesOf, isObject, type Json, type JsonObject } from './json-parser.ts';
-import type { Row } from './row-chunks.ts';
+import { entriesOf, isObject, type Json, type JsonObject } from '../text/json-parser.ts';
+import type { Row } from '../text/row-chunks.ts';
+import { withExactColumn, withSources } from './exact-rows.ts';
+import { IN_COLUMN } from './tagged-json.ts';
 
 /** Appends EXACT_COLUMN to the batch of these rows. */
 export function withKeyLists({ schema, data, numRows }: RecordBatch, rows: readonly Row<JsonObject>[]): RecordBatch {
