@@ -47,7 +47,7 @@ test('the next run gets the Dates, bigints and missing keys of a result, and a p
   writeFileSync(join(cwd, 'show.mjs'), source);
   const shown = ['{ v: 1970-01-01T00:00:00.005Z }', '{ v: 2n }', '{ v: null }', '{ w: 1 }'];
   expect(await column(cwd, 'is', ['./show.mjs', '--input', result])).toEqual(shown);
-  const { stdout, stderr } = await polarisIn(cwd, ['run', '--input', result, '--set', 'stdin=jsonl', '--', 'cat']);
+  const { stdout, stderr } = await polarisIn(cwd, ['run', '--input', result, 'stdin=jsonl', '--', 'cat']);
   expect(stdout, stderr).toContain('1970');
   expect(stdout).not.toContain('polaris.');
 });
