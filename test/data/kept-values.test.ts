@@ -52,6 +52,9 @@ describe.each([true, false])('JSON with asWritten %s', (asWritten) => {
         { id: 2, count: null },
       ],
     ],
+    ['a key stays missing beside a null', [{ id: 1, count: null }, { id: 2 }]],
+    ['a nested key stays missing', [{ user: { a: 1, tags: [{ x: null }, {}] } }, { user: { b: 'b', tags: [] } }]],
+    ['a late key stays missing beside a null', [...full, { id: 1, count: null }, { id: 2 }]],
     ['a key that only a late row lacks stays missing', [...full, { id: 2 }]],
   ])('%s', async (_, rows) => {
     const text = rows.map((row) => JSON.stringify(row)).join('\n');
@@ -135,6 +138,6 @@ test.each([
   ['typed arrays', [{ v: Float32Array.of(0.1, 2) }, { v: new Float32Array(0) }, { v: null }]],
   ['arrays', [{ v: [0.5, 2] }]],
 ])('the next job gets %s as emitted', (_, rows) => {
-  const batches = [...batchesOfRows(() => [new PlainRows(rows, 'dates')])];
+  const batches = [...batchesOfRows(() => [new PlainRows(rows, 'result')])];
   expect(rowsOf(batches.map(withMixedValues))).toStrictEqual(rows);
 });
