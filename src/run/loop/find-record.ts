@@ -138,6 +138,9 @@ function changesOfRows({ call }: CallStart, candidate: Candidate, overlap: Overl
   const isRepair = isLazy
     ? isOnly || knownCount > 0
     : doneCount >= journal.doneCount - recorded.absentCount && done.length <= (recorded.total ?? done.length);
+  // With other bound values, a longer list is the next day's, and a server's call is that of another request.
+  const isOtherCall = recorded.values !== call.values && (!isRepair || call.program === 'server');
+  if (isOtherCall && call.delivery !== 'at-most-once') return null;
   if (isRepair && !isAmbiguous) return [];
   // A program that never ends passes overlapping rows to one function for many purposes, so it needs `amend` here,
   // unless it would repeat all that an at-most-once call has done.

@@ -83,9 +83,10 @@ export function pairUnnamed<Recorded extends RecordedCall>(call: Call, run: read
   if (only !== undefined) return others.length === 0 && !only.isUsed ? [pair(only)] : [];
   // The script has either come as far as before, or it skips what it has finished and arrives at the last call.
   const likely = [...bound.slice(0, 1), ...bound.slice(-1)];
-  if (call.delivery !== 'at-most-once') return [...new Set(likely)].map(pair);
-  // Corrected at-most-once rows must match their earlier call at any position, even if a bound value has changed.
-  const unfinished = (related.length === 1 ? unused : bound).filter(({ finishedAt }) => finishedAt === null);
+  // Corrected rows must match the only earlier call even if a bound value has changed, and at-most-once rows must
+  // match their call at any position.
+  const further = related.length === 1 ? unused : call.delivery === 'at-most-once' ? bound : [];
+  const unfinished = further.filter(({ finishedAt }) => finishedAt === null);
   return [...new Set([...likely, ...unfinished])].map(pair);
 }
 

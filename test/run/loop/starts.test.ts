@@ -224,6 +224,23 @@ test('corrected and added at-most-once rows need a choice', async () => {
   }
 });
 
+test('a repair needs a choice if a bound value has changed too', async () => {
+  for (const [repaired, rest] of [
+    ['abxd', 'xd'],
+    ['abd', 'd'],
+  ] as const) {
+    await start('abcd', { bad: 'c' });
+    expect(await start(repaired, { values: 'other' })).toEqual(ran('', 'has done 2 rows'));
+    expect(await start(repaired, { values: 'other', ...AMEND })).toEqual(ran(rest));
+    expect(runCount()).toBe(0);
+  }
+});
+
+test.each(['abxde', 'axd', 'xyz'])('the list %s with another bound value is no repair, and runs', async (rows) => {
+  await start('abcd', { bad: 'c' });
+  expect(await start(rows, { values: 'other' })).toEqual(ran(rows));
+});
+
 test('a mailing that has finished without one of its done rows is sent whole the next time', async () => {
   await start('abcd', { ...ONCE, bad: 'c' });
   expect(await start('bde', { ...ONCE, ...AMEND })).toEqual(ran('de'));
