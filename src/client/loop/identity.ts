@@ -88,7 +88,8 @@ export function identityOf(
     ),
     code: digestOf([source, text, ...digests].join('\n')),
     objects: [...reach.objects].map(numberOf).join(),
-    variables: Object.fromEntries(digests),
+    // The node compares only the start of each digest, and the line of a number is the number itself.
+    variables: Object.fromEntries(digests.map(([name, line]) => [name, line.startsWith('n') ? digestOf(line) : line])),
     settings,
     paths,
     unreadPaths: paths.filter((path) => !read.has(path)),

@@ -12,6 +12,7 @@ import { Masker } from '../../../src/client/loop/masker.ts';
 import { Mutations } from '../../../src/client/loop/mutations.ts';
 import { Reach } from '../../../src/client/loop/reach.ts';
 import { setupOf } from '../../../src/client/loop/setup.ts';
+import { SECRET_DIGITS } from '../../../src/run/loop/settings.ts';
 import { isLog } from '../../../src/run/versions/folder-search.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { ENVIRONMENT, KEY_MODES, LOGS, MASKED_TEXTS, MODE_CHANGES, VARIABLES } from './masked-texts.ts';
@@ -253,4 +254,13 @@ test('an environment variable with a computed name is a setting', () => {
   const mapper = () => process.env[`${vendor.toUpperCase()}_MODEL`];
   const { settings } = identityOf(mapper, new Reach(mapper), null);
   expect(settings).toEqual({ 'variable ACME_MODEL': 'big', 'set of variables': expect.any(String) });
+});
+
+test('the stored part of a digest tells apart numbers that begin with the same digits', () => {
+  const storedOf = (limit: number) => {
+    const mapper = () => limit;
+    return identityOf(mapper, new Reach(mapper), null).variables['limit']!.slice(0, SECRET_DIGITS);
+  };
+  expect(storedOf(1_000)).toBe(storedOf(1_000));
+  expect(storedOf(1_000)).not.toBe(storedOf(10_000));
 });
