@@ -92,4 +92,23 @@ for at, column in enumerate([[3, None, 2**60], [0.25, 1.0], ["007", "", "null"],
     polaris.append(f"stream{at}", reusing(column))
     polaris.seal(f"stream{at}")
     expect_same([row for _, row in polaris.rows(f"stream{at}")], rows)
+
+UTC = datetime.timezone.utc
+typed = {
+    "day, local": [datetime.date(2022, 9, 20), None, datetime.date(1, 1, 1), datetime.date.max],
+    "at": [datetime.datetime(2016, 1, 23, 4, 0, 0, 123456), datetime.datetime(2016, 1, 23), datetime.datetime.min, datetime.datetime.max],
+    "zoned": [datetime.datetime(2016, 1, 23, hour, tzinfo=UTC) for hour in range(4)],
+    "amount": [decimal.Decimal(text) for text in ("649686000000001631.440", "-1.1", "1E-7", "1E+3")],
+    "mixed": [datetime.date(2022, 9, 20), "never", None, None],
+    "long": [decimal.Decimal("1" * 39), None, None, None],
+    "infinite": [decimal.Decimal("Infinity"), decimal.Decimal(1), None, None],
+    "given": [datetime.date(2022, 9, 20), None, None, None],
+}
+for table in (typed, (dict(zip(typed, row)) for row in zip(*typed.values()))):
+    polaris.store("typed", table, types={"given": "utf8"})
+    kinds = polaris.query("SELECT typeof(COLUMNS(*)) FROM typed LIMIT 1", "rows")[0].values()
+    expect_same(list(kinds), ["DATE", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE", "DECIMAL(38,7)", *["VARCHAR"] * 4])
+    loaded = polaris.load("typed", "rows")
+    for name, parse in (("day, local", datetime.date.fromisoformat), ("at", datetime.datetime.fromisoformat), ("amount", decimal.Decimal)):
+        assert [row[name] and parse(row[name]) for row in loaded] == typed[name], loaded
 print("tables")

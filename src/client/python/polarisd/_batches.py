@@ -12,6 +12,7 @@ import tempfile
 from typing import IO, Any, Callable, Iterable, Iterator, Mapping
 
 from . import tables
+from ._row_types import RowTypes
 from .errors import PolarisError
 from .transport import Answer, _pieces, _read_whole
 from .values import Unstorable, classes_of
@@ -37,26 +38,26 @@ def _is_batch(item: Any) -> bool:
     return type(item) is list or not classes_of(item).isdisjoint(tables._ARROW_TABLES)
 
 
-def _encoded(source: Any, types: Mapping[str, str] | None) -> Iterator[tuple[str, bytes]]:
+def _encoded(source: Any, types: Mapping[str, str] | None, seen: RowTypes | None) -> Iterator[tuple[str, bytes]]:
     if "pyarrow.RecordBatchReader" in classes_of(source):
         # A reader without batches still has columns.
         yield tables.encode(source.schema.empty_table(), types)
     for is_batch, items in itertools.groupby(source, _is_batch):
         if is_batch:
-            yield from (tables.encode(batch, types) for batch in items)
+            yield from (tables.encode(batch, types, seen) for batch in items)
         else:
-            yield from _encoded_rows(items, types)
+            yield from _encoded_rows(items, types, seen)
 
 
-def _encoded_rows(rows: Iterator[Any], types: Mapping[str, str] | None) -> Iterator[tuple[str, bytes]]:
+def _encoded_rows(rows: Iterator[Any], types: Mapping[str, str] | None, seen: RowTypes | None) -> Iterator[tuple[str, bytes]]:
     # The rows are not collected first, since a generator may yield one dictionary again with other values.
-    while lines := tables.encode(itertools.islice(rows, ENCODED_ROWS), types)[1]:
+    while lines := tables.encode(itertools.islice(rows, ENCODED_ROWS), types, seen)[1]:
         yield tables.LINES, lines
 
 
-def write(file: IO[bytes], source: Iterable[Any], types: Mapping[str, str] | None) -> str:
+def write(file: IO[bytes], source: Iterable[Any], types: Mapping[str, str] | None, seen: RowTypes | None = None) -> str:
     """Writes rows or batches as one table, and returns its media type. @raises Unstorable"""
-    parts = (part for part in _encoded(source, types) if part[1])
+    parts = (part for part in _encoded(source, types, seen) if part[1])
     kind, first = next(parts, (tables.LINES, b""))
 
     def bodies() -> Iterator[bytes]:

@@ -18,6 +18,7 @@ from ._bulk_actions import act_on_each
 from ._fields import check_fields
 from ._logs import read_logs
 from ._rerun.driver import REUSE_SECONDS
+from ._row_types import RowTypes
 from .callee import guard
 from .code.archive import Archive, Path, Source, pack
 from .code.sending import with_code
@@ -474,17 +475,18 @@ class PolarisClient:
         An iterator of rows, of lists of rows or of tables passes through a temporary file, and may be larger than memory.
         The dataset is on the disks of a majority when this returns. Column types follow from all rows, or are given: `{"id": "int64"}`.
         """
+        seen = RowTypes()
 
         def put(kind: str, body: Union[bytes, IO[bytes]], size: int) -> dict[str, Any]:
             ttl_ms = None if ttl is None else round(ttl * 1000)
             headers = {"Content-Type": kind, "Content-Length": str(size)}
-            return self._nodes.upload("PUT", _dataset(name), body, size, headers, ttlMs=ttl_ms, types=_types(types, kind)).json()
+            return self._nodes.upload("PUT", _dataset(name), body, size, headers, ttlMs=ttl_ms, types=_types({**seen.found(), **(types or {})}, kind)).json()
 
         if not _batches.is_batched(table):
-            kind, body = tables.encode(table, types)
+            kind, body = tables.encode(table, types, seen)
             return put(kind, body, len(body))
         with _batches.spool() as file:
-            kind = _batches.write(file, table, types)
+            kind = _batches.write(file, table, types, seen)
             return put(kind, file, file.tell())
 
     def load(self, name: str, form: Optional[str] = None) -> Any:
@@ -751,4 +753,5 @@ def _bodies(jobs: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[Mapping[str,
 
 
 def _types(types: Optional[Mapping[str, str]], media: str) -> Optional[str]:
-    return None if types is None or media == tables.ARROW else ",".join(f"{name}:{kind}" for name, kind in types.items())
+    # JSON, since the name of a column may have a comma.
+    return json.dumps(dict(types)) if types and media != tables.ARROW else None

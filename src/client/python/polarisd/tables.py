@@ -16,6 +16,7 @@ from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple
 
 from ._arrow.reader import read_schema, reader_of
 from ._arrow.schema import DURATION, FLOAT, INT, MAP, STRUCT, Field
+from ._row_types import RowTypes
 from .errors import PolarisError
 from .frames import arrow_of_pandas
 from .transport import SILENCE_SECONDS, Answer, Nodes, _read_whole
@@ -40,8 +41,11 @@ class ColumnType(NamedTuple):
 _UNKNOWN = ColumnType(0, {})
 
 
-def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, bytes]:
-    """Returns the media type and bytes of rows, columns or a table of a library. `types` are applied to Arrow; a node applies them to lines."""
+def encode(table: Any, types: Mapping[str, str] | None = None, seen: RowTypes | None = None) -> tuple[str, bytes]:
+    """Returns the media type and bytes of rows, columns or a table of a library. `types` are applied to Arrow; a node applies them to lines.
+
+    @param seen notes the rows that become lines
+    """
     if "pandas.Series" in classes_of(table):
         table = table.to_frame("value" if table.name is None else table.name)
     elif "polars.Series" in classes_of(table):
@@ -51,7 +55,7 @@ def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, byt
         table = with_index(table).reset_index(drop=True)
     if classes.isdisjoint(_ARROW_TABLES) or not has("pyarrow"):
         texts = [name for name, kind in (types or {}).items() if kind == "utf8"]
-        return LINES, with_finite_texts(_lines(_plain_rows(table)), texts)
+        return LINES, with_finite_texts(_lines(_plain_rows(table, seen)), texts)
     import pyarrow
 
     if "pandas.DataFrame" in classes:
@@ -115,7 +119,7 @@ def _with_type(table: Any, name: str, kind: Any) -> Any:
     return table.set_column(table.column_names.index(name), name, table[name].cast(kind)).replace_schema_metadata()
 
 
-def _plain_rows(table: Any) -> Iterator[dict[str, Any]]:
+def _plain_rows(table: Any, seen: RowTypes | None) -> Iterator[dict[str, Any]]:
     if isinstance(table, Mapping):
         indexes = [values.index for values in table.values() if "pandas.Series" in classes_of(values)]
         if not all(index.equals(indexes[0]) for index in indexes):
@@ -131,7 +135,10 @@ def _plain_rows(table: Any) -> Iterator[dict[str, Any]]:
         fields = fields_of(row)
         if fields is None:
             raise Unstorable(f"a row must be a dictionary, not of type {type(row).__name__}")
-        yield plain_row(fields)
+        made = plain_row(fields)
+        if seen is not None:
+            seen.note(made)
+        yield made
 
 
 def _with_labels(columns: dict[Any, list[Any]], index: Any) -> dict[Any, list[Any]]:
