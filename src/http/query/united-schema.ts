@@ -5,7 +5,7 @@
  * A query that names `amount` would miss the rows of a dataset that has `Amount` instead, so it must name both or
  * neither. Different types are united like those of the files of one put (data/common-type.ts).
  */
-import { type DataType, Field, Null, type RecordBatch, Schema } from 'apache-arrow';
+import { DataType, Field, Null, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import type { ArrowFile } from '../../data/arrow/arrow-file.ts';
 import { mapColumns, nullColumn } from '../../data/arrow/column-builder.ts';
@@ -87,8 +87,14 @@ function isNumber(type: DataType): boolean {
   return kindOf(type) === 'int' || kindOf(type) === 'float';
 }
 
+/** Whether a float may round its values. */
+function isLongInteger(type: DataType): boolean {
+  return DataType.isInt(type) && type.bitWidth === 64;
+}
+
 /**
- * Gives the wanted columns of a dataset's batch their united types, except numbers, which the engine casts faster.
+ * Gives the wanted columns of a dataset's batch their united types, except numbers that the engine casts exactly
+ * and faster.
  * @throws PolarisError BAD_QUERY
  */
 export function withUnitedTypes(batch: RecordBatch, dataset: Described, wanted: readonly Field[]): RecordBatch {
@@ -97,7 +103,7 @@ export function withUnitedTypes(batch: RecordBatch, dataset: Described, wanted: 
     const { name } = field;
     const type = types.get(name);
     if (type === undefined || typeText(plainType(field.type)) === typeText(type)) return { field, data };
-    if (isNumber(field.type) && isNumber(type)) return { field, data };
+    if (isNumber(field.type) && isNumber(type) && !isLongInteger(field.type)) return { field, data };
     const isEmpty = kindOf(dataset.schema.fields[at]!.type) === 'null';
     const united = isEmpty ? nullColumn(type, data.length) : converted(data, type);
     if (united !== null) return { field: new Field(name, type, true), data: united };

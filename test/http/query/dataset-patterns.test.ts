@@ -1,7 +1,19 @@
-import { type DataType, Field, Float32, Float64, Int32, Int64, Null, Schema, Uint64, Utf8 } from 'apache-arrow';
+import {
+  type DataType,
+  Field,
+  Float32,
+  Float64,
+  Int32,
+  Int64,
+  Null,
+  Schema,
+  tableFromArrays,
+  Uint64,
+  Utf8,
+} from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
 import { isMatch } from '../../../src/http/query/dataset-patterns.ts';
-import { requireAllSpellings, unitedSchema } from '../../../src/http/query/united-schema.ts';
+import { requireAllSpellings, unitedSchema, withUnitedTypes } from '../../../src/http/query/united-schema.ts';
 
 describe('a pattern means', () => {
   test.each([
@@ -46,6 +58,16 @@ describe('datasets are one table', () => {
   ])('but not with %s, which the engine would change', (_, types, message) => {
     expect(() => unitedSchema('d*', datasetsOf(types))).toThrow(message);
   });
+});
+
+test.each([BigInt64Array, BigUint64Array])('integers beside floats are not rounded: %o', (Integers) => {
+  const united = (...values: bigint[]) => {
+    const { batches, schema } = tableFromArrays({ x: Integers.from(values) });
+    const batch = withUnitedTypes(batches[0]!, { name: 'd0', schema }, [new Field('x', new Float64())]);
+    return [...batch.getChild('x')!];
+  };
+  expect(united(7n, 2n ** 53n - 1n)).toEqual([7, 2 ** 53 - 1]);
+  expect(() => united(7n, 2n ** 53n + 1n)).toThrow(/column x is float64 .* cannot hold a value of "d0"/);
 });
 
 test('a query names all spellings of a column or none, since each alone misses the rows of a dataset', () => {
