@@ -194,6 +194,22 @@ print(columns.written_for(b'{"text": NaN, "x": NaN}', {"text": "utf8", "x": "flo
   expect(run(program)).toBe(`${texts.join('')}{"text": null, "x": NaN}\n`);
 });
 
+test('a table refuses a nested key that would arrive as a string, and names its place', needs('python3'), () => {
+  const program = `
+from polarisd import tables
+def show(table, **types):
+    try: print(tables.encode(table, types)[1].decode(), end="")
+    except ValueError as error: print(str(error).split(",")[0])
+for cell in {"by": [{0: "a"}]}, {"by": [{"0": "a"}]}:
+    show([{"m": cell}]), show({"m": (cell,)}), show({"m": iter([cell])})
+show({"m": iter([{0: "a"}])}, m="utf8"), show([{0: "a"}])`;
+  expect(run(program).split('\n')).toEqual([
+    ...Array(3).fill("column 'm.by.0' has a dictionary with the key 0"),
+    ...Array(3).fill('{"m": {"by": [{"0": "a"}]}}'),
+    ...['{"m": {"0": "a"}}', '{"0": "a"}', ''],
+  ]);
+});
+
 test('buffers and rows of databases are whole, and a row that is too long fails its point', needs('python3'), () => {
   const program = `
 import io, os, sqlite3

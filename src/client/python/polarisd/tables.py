@@ -30,6 +30,7 @@ _NUMBER_TEXT = re.compile(r"-?\d{16,20}|NaN|-?Infinity")
 _QUOTED_NUMBER = re.compile(f'"(?:{_NUMBER_TEXT.pattern})"'.encode())
 _INTEGER = re.compile(rb"[:,\[]-?\d+[,\]}]")
 _EXACT_FLOAT_MAX = 2**53
+_NESTED = (dict, list, tuple)
 _ARROW_TABLES = ("pandas.DataFrame", "polars.DataFrame", "pyarrow.Table", "pyarrow.RecordBatch")
 
 
@@ -55,7 +56,7 @@ def encode(table: Any, types: Mapping[str, str] | None = None, seen: RowTypes | 
         table = with_index(table).reset_index(drop=True)
     if classes.isdisjoint(_ARROW_TABLES) or not has("pyarrow"):
         texts = [name for name, kind in (types or {}).items() if kind == "utf8"]
-        return LINES, with_finite_texts(_lines(_plain_rows(table, seen)), texts)
+        return LINES, with_finite_texts(_lines(_plain_rows(table, texts, seen)), texts)
     import pyarrow
 
     if "pandas.DataFrame" in classes:
@@ -119,12 +120,13 @@ def _with_type(table: Any, name: str, kind: Any) -> Any:
     return table.set_column(table.column_names.index(name), name, table[name].cast(kind)).replace_schema_metadata()
 
 
-def _plain_rows(table: Any, seen: RowTypes | None) -> Iterator[dict[str, Any]]:
+def _plain_rows(table: Any, texts: list[str], seen: RowTypes | None) -> Iterator[dict[str, Any]]:
+    """@param texts the columns that the caller wants as text, in which a dictionary becomes what `json.dumps` writes"""
     if isinstance(table, Mapping):
         indexes = [values.index for values in table.values() if "pandas.Series" in classes_of(values)]
         if not all(index.equals(indexes[0]) for index in indexes):
             raise Unstorable("the Series have different indexes: pair them by label in a DataFrame, or by place with tolist()")
-        columns = {name: _column(name, values) for name, values in table.items()}
+        columns = {name: _column(name, values, is_text=name in texts) for name, values in table.items()}
         if len({len(values) for values in columns.values()}) > 1:
             raise ValueError("the columns have different lengths")
         if indexes:
@@ -136,9 +138,26 @@ def _plain_rows(table: Any, seen: RowTypes | None) -> Iterator[dict[str, Any]]:
         if fields is None:
             raise Unstorable(f"a row must be a dictionary, not of type {type(row).__name__}")
         made = plain_row(fields)
+        for name, value in fields.items():
+            if isinstance(value, _NESTED) and name not in texts:
+                _require_text_keys(value, str(name))
         if seen is not None:
             seen.note(made)
         yield made
+
+
+def _require_text_keys(value: Any, place: str) -> None:
+    """The keys of a stored dictionary are strings, so the next step would not find the key 0."""
+    if isinstance(value, dict):
+        for key, item in value.items():
+            if not isinstance(key, str):
+                raise Unstorable(f"column {place!r} has a dictionary with the key {key!r}, but stored keys are strings: use str()")
+            if isinstance(item, _NESTED):
+                _require_text_keys(item, f"{place}.{key}")
+    elif isinstance(value, _NESTED):
+        for at, item in enumerate(value):
+            if isinstance(item, _NESTED):
+                _require_text_keys(item, f"{place}.{at}")
 
 
 def _with_labels(columns: dict[Any, list[Any]], index: Any) -> dict[Any, list[Any]]:
@@ -152,7 +171,7 @@ def _with_labels(columns: dict[Any, list[Any]], index: Any) -> dict[Any, list[An
     return {**labels, **columns}
 
 
-def _column(name: Any, values: Any) -> list[Any]:
+def _column(name: Any, values: Any, *, is_text: bool = False) -> list[Any]:
     if "pandas.Series" in classes_of(values):
         return list(with_nulls(values))
     # Iterating over these types would give their keys, their characters, or any order.
@@ -161,15 +180,20 @@ def _column(name: Any, values: Any) -> list[Any]:
         raise Unstorable(f"column {name!r} must be a list, not of type {type(values).__name__}: {advice}")
     if isinstance(values, Iterator):
         # Copy each value at once, since a generator may yield one dictionary again with other values.
-        return [plain(value) for value in values]
-    column = list(values) if isinstance(values, list) else plain(values)
+        copies = []
+        for value in values:
+            copies.append(plain(value))
+            if not is_text:
+                _require_text_keys(value, str(name))
+        return copies
+    column = list(values) if isinstance(values, list) or type(values) is tuple else plain(values)
     if not isinstance(column, list):
         raise Unstorable(f"column {name!r} must be a list, not a single value")
     return column
 
 
 def _refuse_bytes(_: bytes) -> None:
-    raise Unstorable("bytes need pyarrow, or a column of base64 text")
+    raise Unstorable("bytes need a pyarrow.Table, or a column of base64 text")
 
 
 _to_json = json.JSONEncoder(default=_refuse_bytes).encode
