@@ -237,6 +237,24 @@ assert polaris.show(last)["progress"]["done"] == 2
 `);
 });
 
+test('append gives dates and decimals the types that store gives', needs('python3'), async () => {
+  await run(`
+from polarisd import PolarisClient, PolarisError
+polaris = PolarisClient()
+from datetime import date, datetime, timezone
+from decimal import Decimal
+row = {"day": date(2026, 1, 8), "at": datetime(2026, 1, 8, 3), "utc": datetime(2026, 1, 8, tzinfo=timezone.utc), "price": Decimal("1.10")}
+polaris.store("typed_table", [row, row])
+for _ in range(2): polaris.append("typed_stream", row)
+assert [one for _, one in polaris.rows("typed_stream")] == polaris.load("typed_table", "rows")
+for name, value in ("price", Decimal("1.105")), ("day", row["at"]), ("at", row["utc"]):
+    try: raise SystemExit(polaris.append("typed_stream", {name: value}))
+    except PolarisError as error: assert name in str(error), error
+polaris.append("text_stream", row, types={name: "utf8" for name in row})
+polaris.append("text_stream", {**row, "price": Decimal("1.105")})
+assert [one["price"] for _, one in polaris.rows("text_stream")] == ["1.10", "1.105"]`);
+});
+
 test('rows come back as they were stored, with exact integers', needs('python3'), async () => {
   await run(`
 import math

@@ -626,13 +626,14 @@ class PolarisClient:
         >>> polaris.append("orders", [{"article": "pen", "quantity": 3}])
         {'stream': 'orders', 'start': 0, 'end': 1, 'repeated': False}
 
-        The first append creates the stream. `start` and `end` are the numbers of the rows.
+        The first append creates the stream, with the column types that `store` would give. `start` and `end` are the numbers of the rows.
         """
-        kind, body = tables.encode(streams.as_table(table), types)
+        seen = RowTypes()
+        kind, body = tables.encode(streams.as_table(table), types, seen)
         producer = self._producers.setdefault(stream, streams.Producer(self._nodes, stream))
         if kind != tables.ARROW:
             body = producer.fitted(body, types or {})
-        return producer.append(body, kind, _types(types, kind))
+        return producer.append(body, kind, _types({**seen.found(), **(types or {})}, kind))
 
     def rows(
         self, stream: str, start: Union[int, str, None] = None, *, follow: bool = False
