@@ -67,6 +67,12 @@ describe.each([true, false])('JSON with asWritten %s', (asWritten) => {
   });
 });
 
+test.each([1, INFER_ROWS_MAX + 1])('a JSON column keeps both 5 and "5", after %i other rows', async (count) => {
+  const values = [...new Array(count).fill(1), 5, '5', 'n/a', true, 'true', null, 'null', '"a"', '[1]', ''];
+  const rows = values.map((v) => ({ v }));
+  expect(rowsOf(await put(JSONL, rows.map((row) => JSON.stringify(row)).join('\n'), true))).toStrictEqual(rows);
+});
+
 test.each([
   [CSV, 'a\n1250.123456789012345678\n2\n'],
   [CSV, 'sep=;\na\n1250,123456789012345678\n2\n'],

@@ -489,15 +489,10 @@ test.each<[FormatName, string, string | null, GivenTypes?]>([
   ['csv', 'v 1.50 2.25 3', null],
   ['csv', 'v 2.0 2.25 1e-07', null],
   ['jsonl', '{"v":"n/a"} {"v":5}', null],
+  ['jsonl', '{"v":"6"} {"v":5}', null],
   ['jsonl', '{"v":"6"} {"v":5}', null, { v: 'utf8' }],
 ])('the %s lines %s give the warning: %s', async (format, lines, warning, types) => {
   const { warnings } = await read(format, lines.replaceAll(' ', '\n'), types);
   expect(warnings).toEqual(warning === null ? [] : [expect.stringContaining(warning)]);
   for (const text of warnings) expect(text).toContain('--types "v:utf8"');
-});
-
-test('a number of JSON that would become a string is refused with its place', async () => {
-  await expect(read('jsonl', '{"v":"6"}\n{"v":5}')).rejects.toThrow(
-    /5 as "5" \(line 2, column "v"\).*--types "v:utf8"/,
-  );
 });

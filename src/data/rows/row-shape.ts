@@ -31,7 +31,7 @@ import {
 import { COLUMNS_MAX } from '../../base/limits.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
-import { computedField, fieldOf, floatsField, jsonField, withMarks } from '../text/as-written.ts';
+import { computedField, fieldOf, floatsField, jsonField, KIND_KEY, withMarks } from '../text/as-written.ts';
 import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
 import { type Cell, EXACT_COLUMN, endOfRun, type FlatRows, tooManyColumns } from './plain-rows.ts';
@@ -93,11 +93,6 @@ const NUMBERS: ReadonlyMap<Kind, number> = new Map([
 ]);
 const COMMON_NUMBERS = ['fraction', 'number', 'float', 'numerals'] as const;
 
-/**
- * Metadata key for a field's kind, if its type does not imply it. The value `object` marks objects without keys, which
- * Parquet cannot store as structs.
- */
-const KIND_KEY = 'polaris.kind';
 /** Metadata key for the precision, scale and bit width of a `decimal`, such as `38,2,128`. */
 const DIGITS_KEY = 'polaris.digits';
 const ELEMENT = 'item';

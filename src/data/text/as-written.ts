@@ -26,6 +26,11 @@ const SHEET_MARK = 'polaris:sheet-values';
 const TYPED_MARK = 'polaris:typed';
 const COMPUTED_MARK = 'polaris:computed';
 const FLOATS_MARK = 'polaris:floats';
+/**
+ * Metadata key for a field's kind (rows/row-shape.ts), if its type does not imply it. The value `object` marks objects
+ * without keys, which Parquet cannot store as structs.
+ */
+export const KIND_KEY = 'polaris.kind';
 
 const MEANINGS = ['float', 'comma-float', 'bool'] as const;
 export type Meaning = (typeof MEANINGS)[number];
@@ -111,9 +116,14 @@ export function hasTypedValues({ metadata }: Field): boolean {
   return metadata.has(TYPED_MARK);
 }
 
-/** @param values `plain` if the column has no lists or objects, and its strings have no quotes */
+/** @param values `plain` if the column has no lists or objects, and code that reads it as text gets no quotes */
 export function jsonField(name: string, values: 'any' | 'plain' = 'any'): Field {
   return new Field(name, new Utf8(), true, new Map([[JSON_MARK, values === 'any' ? 'true' : values]]));
+}
+
+/** A mixed column whose strings are stored with quotes. Readers of text remove them (rows/shown-columns.ts). */
+export function quotedField(name: string): Field {
+  return withMarks(jsonField(name, 'plain'), [KIND_KEY, 'mixed']);
 }
 
 export function hasPlainJson({ metadata }: Field): boolean {

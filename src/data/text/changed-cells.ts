@@ -95,15 +95,6 @@ export function changeWarning(cells: readonly ChangedCell[], isTyped: boolean): 
   return `CSV is read with other spellings${reader}: ${examplesOf(cells)}. ${advice} (types in HTTP and the SDK).`;
 }
 
-/** Returns the error for JSON numbers and booleans that share a column with strings such as `"5"`. */
-export function blurredError(cells: readonly ChangedCell[]): PolarisError {
-  const advice = `Confirm the text with --types "${typesOf(cells)}", or give another type there`;
-  return new PolarisError(
-    'BAD_DATA',
-    `Values would become strings, since strings of their column look like numbers or booleans: ${examplesOf(cells, String)}. ${advice} (types in HTTP and the SDK).`,
-  );
-}
-
 /**
  * @param cells have the type `utf8` if they lie in a list or an object, for which no other type can be given
  * @param isTyped whether the columns are those of a stream, which cannot get another type
@@ -126,10 +117,10 @@ export function lateRoundedError(cells: readonly ChangedCell[], isTyped: boolean
   return isTyped || cells.some(({ type }) => type === 'utf8') ? error : new LateTypeError(error);
 }
 
-function examplesOf(cells: readonly ChangedCell[], shown: (cell: string) => string = excerpt): string {
+function examplesOf(cells: readonly ChangedCell[]): string {
   const examples = cells
     .slice(0, CELLS_SHOWN)
-    .map(({ column, line, cell, read }) => `${shown(cell)} as ${read} (line ${line}, column ${excerpt(column)})`);
+    .map(({ column, line, cell, read }) => `${excerpt(cell)} as ${read} (line ${line}, column ${excerpt(column)})`);
   const more = cells.length > CELLS_SHOWN ? `, and cells of ${cells.length - CELLS_SHOWN} more columns` : '';
   return examples.join(', ') + more;
 }

@@ -17,8 +17,8 @@ import { batchOf, dataOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
-import { fieldOf, jsonField, optionalField, type Reading } from './as-written.ts';
-import { blurredError, type ChangedCell, lateRoundedError } from './changed-cells.ts';
+import { fieldOf, jsonField, optionalField, quotedField, type Reading } from './as-written.ts';
+import { type ChangedCell, lateRoundedError } from './changed-cells.ts';
 import { DecimalColumns } from './decimal-columns.ts';
 import { peekLines, readElements } from './json-elements.ts';
 import { type IsNested, requireOutline, tooManyColumns } from './json-outline.ts';
@@ -113,7 +113,6 @@ export async function* readJsonLines(
   const { asWritten = false, isAppend = false, asked = given } = reading;
   const types = { ...inferred?.decimals, ...given };
   let columns: Columns | null = null;
-  const changed = new Map<string, ChangedCell>();
   let rounded: readonly ChangedCell[] = [];
   const takesText: TakesText = (name) => columns?.texts.has(name) === true;
   const emptyLines = new EmptyLines();
@@ -129,8 +128,7 @@ export async function* readJsonLines(
       if (!listsKeys && needsKeyList(keys, reading)) throw lateKeyError(keys.ambiguous()!, chunk);
     }
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten, optional);
-    if (asWritten) noteBlurred(changed, columns.shapes, chunk);
-    else if (rounded.length === 0) rounded = roundedCells(chunk, types, asked);
+    if (!asWritten && rounded.length === 0) rounded = roundedCells(chunk, types, asked);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
     for (let at = 0; at < chunk.length; at += rowsMax) {
       const rows = chunk.slice(at, at + rowsMax);
@@ -140,8 +138,7 @@ export async function* readJsonLines(
   }
   if (keys !== null && asWritten) reading.onMissingKeys?.(keys.missing());
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
-  // These wait for the last row, since a later one may give the column a shape that keeps its values.
-  if (changed.size > 0) throw blurredError([...changed.values()]);
+  // This waits for the last row, since a later one may give the column a shape that keeps its values.
   if (rounded.length > 0) throw lateRoundedError(rounded, isAppend);
   reading.onWarnings?.(asWritten && emptyLines.warning !== null ? [emptyLines.warning] : []);
 }
@@ -168,17 +165,6 @@ function lateKeyError(name: string, rows: readonly JsonRow[]): LateTypeError {
   const advice = 'put the folder of the file as a dataset, which reads all rows first';
   const detail = `${place} is missing or null, unlike in the first rows; ${advice}.`;
   return new LateTypeError(new PolarisError('BAD_DATA', detail));
-}
-
-/** Records the first number or boolean of each `blurred` column, which would reach job code as a string. */
-function noteBlurred(changed: Map<string, ChangedCell>, shapes: JsonShapes, rows: readonly JsonRow[]): void {
-  for (const [column, { kind }] of shapes) {
-    if (kind !== 'blurred' || changed.has(column)) continue;
-    const found = rows.find(({ row }) => typeof (propertyOf(row, column) ?? '') !== 'string');
-    if (found === undefined) continue;
-    const cell = found.spellings?.get(column) ?? jsonText(propertyOf(found.row, column) ?? null);
-    changed.set(column, { column, type: 'utf8', line: found.line, cell, read: JSON.stringify(cell) });
-  }
 }
 
 export async function inferJson(
@@ -378,7 +364,7 @@ class Inference {
           : withWritten(known, json, spellings?.has(name) === true);
       let shape = givenType(types, name) === undefined ? withLocation(line, name, merged) : UNKNOWN;
       if (spellings !== undefined && looksLikeOther(json)) this.#withLookalikes.add(name);
-      if (shape.kind === 'mixed' && this.#withLookalikes.has(name)) shape = { kind: 'blurred' };
+      if (shape.kind === 'mixed' && this.#withLookalikes.has(name)) shape = { kind: 'quoted' };
       if (shape === before) continue;
       this.shapes.set(name, shape);
       this.#count += countOf(shape) - (before === undefined ? 0 : countOf(before));
@@ -397,6 +383,7 @@ function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean, op
     const [cells, shape = UNKNOWN] = [given[at], shapes.get(name)];
     if (shape.kind === 'json') return jsonField(name);
     if (shape.kind === 'mixed') return jsonField(name, 'plain');
+    if (shape.kind === 'quoted') return quotedField(name);
     const type = cells === undefined && isShape(shape) ? shapeType(shape) : cellDataType(cells ?? 'utf8');
     return fieldOf(name, type, asWritten && (isNumbers(shape) || shape.kind === 'list' || shape.kind === 'struct'));
   });
@@ -438,7 +425,7 @@ function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow
       if (type !== undefined) return toGivenType(type === 'utf8' ? (spelling ?? json) : json, type, reading);
       if (spellings !== undefined && !fitsWritten(shape, json, spelling !== undefined))
         throw new ShapeError('is not written like those of the first rows');
-      if (shape.kind === 'json') return json === null ? null : (spelling ?? writtenText(json));
+      if (shape.kind === 'json' || shape.kind === 'quoted') return json === null ? null : (spelling ?? writtenText(json));
       return isShape(shape) ? toValue(json, field.type) : toGivenType(spelling ?? json, 'utf8', reading);
     };
     const values = rows.map(({ row, line, text, spellings, strings }) => {

@@ -22,10 +22,10 @@ import { isInt64 } from './text-cells.ts';
  * A `Shape`, or one of four kinds that are stored as text:
  * - `spelled`: numbers, at least one of which has a spelling that no type preserves.
  * - `mixed`: scalars of different types. Strings are unquoted, since programs and URLs get them as they are.
- * - `blurred`: a mixed column that also has a string such as `"5"`, which it cannot tell from 5. It is refused.
+ * - `quoted`: a mixed column that also has a string such as `"5"`, so that its strings have quotes.
  * - `json`: lists or objects that no type preserves.
  */
-export type ColumnShape = Shape | { readonly kind: 'spelled' | 'mixed' | 'blurred' | 'json' };
+export type ColumnShape = Shape | { readonly kind: 'spelled' | 'mixed' | 'quoted' | 'json' };
 
 export type Spellings = ReadonlyMap<string, string>;
 const NO_SPELLINGS: Spellings = new Map();
@@ -46,7 +46,7 @@ export function isNumbers({ kind }: ColumnShape): boolean {
 }
 
 export function isShape(shape: ColumnShape): shape is Shape {
-  return shape.kind !== 'spelled' && shape.kind !== 'mixed' && shape.kind !== 'blurred' && shape.kind !== 'json';
+  return shape.kind !== 'spelled' && shape.kind !== 'mixed' && shape.kind !== 'quoted' && shape.kind !== 'json';
 }
 
 /** The JSON of a value without a spelling of its own. NaN and the infinities are strings, as the writers have them. */
@@ -105,7 +105,7 @@ export function withWritten(known: ColumnShape, json: Json, isSpelled: boolean):
   if (json === null || known.kind === 'json') return known;
   if (isNested(json)) return (isShape(known) && !isSpelled ? withNested(known, json) : null) ?? { kind: 'json' };
   if (known.kind === 'list' || known.kind === 'struct') return { kind: 'json' };
-  if (known.kind === 'mixed' || known.kind === 'blurred') return known;
+  if (known.kind === 'mixed' || known.kind === 'quoted') return known;
   const isNumber = typeof json === 'number' || typeof json === 'bigint';
   if (known.kind !== 'unknown' && isNumbers(known) !== isNumber) return { kind: 'mixed' };
   try {
@@ -152,7 +152,7 @@ function withNested(known: Shape, json: Json, depth = 1): Shape | null {
 export function fitsWritten(shape: ColumnShape, json: Json, isSpelled: boolean): boolean {
   if (json === null || shape.kind === 'json') return true;
   if (isNested(json)) return withWritten(shape, json, isSpelled).kind !== 'json';
-  if (shape.kind === 'blurred') return true;
+  if (shape.kind === 'quoted') return true;
   if (shape.kind === 'mixed') return !looksLikeOther(json);
   const isNumber = typeof json === 'number' || typeof json === 'bigint';
   return isNumber === isNumbers(shape) && (!isSpelled || shape.kind === 'spelled');
