@@ -1,16 +1,19 @@
 /**
- * Jobs with plain values give their code the same rows as the last release does, and export the same CSV bytes.
+ * Jobs with plain values give their code the same rows as the last release does, and export the same CSV bytes. Where
+ * the release made a string of a number or a boolean, the generated value is expected instead.
  *
  * Each generated column is one case, so that a few jobs cover many. FC_SEED generates other tables.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
+import { jsonValue } from '../../src/data/rows/input-values.ts';
 import { MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
 import { bytesOfAll, SEED } from '../data/arbitrary.ts';
 import { programOf } from '../proof/release.ts';
@@ -23,10 +26,12 @@ const TASK_SIZE = 40;
 /** So long that a busy machine costs the worker no session, which would fail the only attempt of a job. */
 const SESSION_TTL_MS = 60_000;
 
+const WHOLE = { depth: null, maxStringLength: null, maxArrayLength: null, breakLength: Infinity, compact: true };
+
 const CLIENT = `import { appendFileSync } from 'node:fs';
 import { inspect } from 'node:util';
 
-const WHOLE = { depth: null, maxStringLength: null, maxArrayLength: null, breakLength: Infinity, compact: true };
+const WHOLE = { ...${JSON.stringify(WHOLE)}, breakLength: Infinity };
 
 function record({ log }, reader, row) {
   const values = Object.entries(row).map(([name, value]) => [reader, row.id, name, inspect(value, WHOLE)]);
@@ -124,6 +129,7 @@ const TABLES = {
 
 interface Outcome {
   readonly name: string;
+  readonly input: string;
   /** What the Client and the Master have seen, sorted, since their calls interleave. */
   readonly seen: readonly string[];
   /** The lines of the result as Latin-1, which keeps each byte. */
@@ -170,15 +176,33 @@ async function runJob(client: PolarisClient, name: string, input: string, log: s
   expect(state, `${name} over ${input}: ${failed[0]?.error ?? reason}`).toBe('done');
   const { body } = await client.results.get(id, { accept: MEDIA_TYPES.csv });
   const csv = Buffer.from(await bytesOfAll(body)).toString('latin1');
-  return { name: `${name} over ${input}`, seen: readFileSync(log, 'utf8').split('\n').sort(), csv: csv.split('\n') };
+  return {
+    name: `${name} over ${input}`,
+    input,
+    seen: readFileSync(log, 'utf8').split('\n').sort(),
+    csv: csv.split('\n'),
+  };
+}
+
+/** The release gave only strings for a mixed column that has a string such as `"5"`. */
+function corrected({ input, seen }: Outcome): string[] {
+  const lines = TABLES[input as keyof typeof TABLES].trimEnd().split('\n');
+  const rows = lines.map((line) => jsonValue(line) as Record<string, unknown>);
+  const correct = (line: string): string => {
+    const [reader, id, name, shown] = JSON.parse(line);
+    if (typeof name !== 'string' || !/^'(-?\d[\d.e+-]*|true|false)'$/.test(shown)) return line;
+    return JSON.stringify([reader, id, name, inspect(rows[id]![name], WHOLE)]);
+  };
+  return seen.map((line) => line && correct(line)).sort();
 }
 
 test('generated rows reach job code and CSV as they do in the last release', needs('release'), async () => {
   const [released, present] = await Promise.all([runJobs(String(process.env['RELEASE'])), runJobs(PACKAGE_DIR)]);
-  for (const [at, { name, seen, csv }] of released.entries()) {
+  for (const [at, outcome] of released.entries()) {
+    const { name, seen, csv } = outcome;
     expect(seen.length, name).toBeGreaterThan(ROWS * ODD_NAMES.length);
     expect(csv.length, name).toBeGreaterThan(ROWS);
-    expect(present[at]!.seen, name).toEqual(seen);
+    expect(present[at]!.seen, name).toEqual(corrected(outcome));
     expect(present[at]!.csv, name).toEqual(csv);
   }
 });
