@@ -4,6 +4,8 @@
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../src/base/errors.ts';
 import { reader } from '../../src/data/arrow/column-values.ts';
+import { withGivenKeys } from '../../src/data/rows/given-json.ts';
+import { storedOf } from '../../src/data/rows/stored-batch.ts';
 import { isOptional } from '../../src/data/text/as-written.ts';
 import { fieldWriter } from '../../src/data/text/json-writer.ts';
 import type { InputRow } from './calls.ts';
@@ -36,7 +38,8 @@ export class RowReader {
   }
 }
 
-export function rowsOf(batch: RecordBatch): readonly InputRow[] {
+export function rowsOf(shown: RecordBatch): readonly InputRow[] {
+  const batch = withGivenKeys(storedOf(shown));
   const columns = new Map(
     batch.schema.fields.map((field, at) => {
       const read = reader(batch.data.children[at]!);
@@ -44,7 +47,11 @@ export function rowsOf(batch: RecordBatch): readonly InputRow[] {
       return [field.name, (row: number) => write(read(row))];
     }),
   );
-  const optional = new Set(batch.schema.fields.filter(isOptional).map(({ name }) => name));
+  const optional = new Map(
+    batch.schema.fields.flatMap((field, at) =>
+      isOptional(field) ? [[field.name, reader(batch.data.children[at]!)]] : [],
+    ),
+  );
   return Array.from({ length: batch.numRows }, (_, row) => ({
     value: (column) => {
       const read = columns.get(column);
@@ -57,10 +64,9 @@ export function rowsOf(batch: RecordBatch): readonly InputRow[] {
       );
     },
     object() {
-      const members = [...columns].flatMap(([name, read]) => {
-        const json = read(row);
-        return json === 'null' && optional.has(name) ? [] : `${JSON.stringify(name)}:${json}`;
-      });
+      const members = [...columns].flatMap(([name, read]) =>
+        optional.get(name)?.(row) === null ? [] : `${JSON.stringify(name)}:${read(row)}`,
+      );
       return `{${members.join(',')}}`;
     },
   }));

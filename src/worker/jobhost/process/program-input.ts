@@ -60,13 +60,14 @@ type Write = (batches: AsyncIterable<RecordBatch>) => AsyncIterable<Uint8Array>;
 
 export async function writerOf(format: InputFormat): Promise<Write> {
   const write = await storedWriterOf(format);
-  const { eachWithoutExact } = await import('../../../data/rows/exact-rows.ts');
-  if (format === 'jsonl') return (batches) => write(eachWithoutExact(batches));
-  const { withUnquoted } = await import('../../../data/rows/shown-columns.ts');
-  async function* unquoted(batches: BatchSource): BatchSource {
-    for await (const batch of batches) yield withUnquoted(batch);
+  const show =
+    format === 'jsonl'
+      ? (await import('../../../data/rows/given-json.ts')).withGivenKeys
+      : (await import('../../../data/rows/shown-columns.ts')).withUnquoted;
+  async function* shown(batches: BatchSource): BatchSource {
+    for await (const batch of batches) yield show(batch);
   }
-  return (batches) => write(unquoted(batches));
+  return (batches) => write(shown(batches));
 }
 
 async function storedWriterOf(format: InputFormat): Promise<Write> {

@@ -8,7 +8,7 @@ import { readArrowStream } from '../../../data/arrow/arrow-stream.ts';
 import { sliceRows } from '../../../data/arrow/batch-cutter.ts';
 import { reader } from '../../../data/arrow/column-values.ts';
 import { bytesOf, sourceOf } from '../../../data/arrow/sources.ts';
-import { withoutExact } from '../../../data/rows/exact-rows.ts';
+import { withGivenKeys } from '../../../data/rows/given-json.ts';
 import { fieldWriter } from '../../../data/text/json-writer.ts';
 import type { TaskOrder } from '../../../protocol/wire/messages.ts';
 import { ALL_POINTS, selectionOf } from '../../../state/model/selection.ts';
@@ -51,16 +51,16 @@ export class ProgramRows {
   async *#read(start: Point): AsyncGenerator<ProgramRow> {
     const points = selectionOf(this.#order) ?? ALL_POINTS;
     const end = points.trim(start, points.cutAtGap(start, pointsOfOrder(this.#order).end, Number.MAX_SAFE_INTEGER)).end;
-    for await (const batch of readArrowStream(this.#reader.bytes({ of: 'input', start, end })))
-      yield* rowsOf(withoutExact(batch));
+    for await (const batch of readArrowStream(this.#reader.bytes({ of: 'input', start, end }))) yield* rowsOf(batch);
   }
 }
 
 function* rowsOf(batch: RecordBatch): Generator<ProgramRow> {
-  const { fields } = batch.schema;
+  const { schema, data } = withGivenKeys(batch);
+  const { fields } = schema;
   const columns = fields.map(({ name }) => name);
   const texts = fields.map((field, at) => {
-    const [read, write] = [reader(batch.data.children[at]!), fieldWriter(field)];
+    const [read, write] = [reader(data.children[at]!), fieldWriter(field)];
     return (row: number) => plainText(write(read(row)));
   });
   for (let row = 0; row < batch.numRows; row++) {

@@ -7,6 +7,7 @@
 
 import type { RecordBatch, Table } from 'apache-arrow';
 import { must } from '../../../../base/assert.ts';
+import { withStored } from '../../../../data/rows/stored-batch.ts';
 import { joinWarning } from '../../../../jobtype/join-warning.ts';
 import { refusingArrowMembers } from '../../../../jobtype/views/arrow-members.ts';
 import type { SharedTable } from '../data/table-cache.ts';
@@ -37,7 +38,7 @@ async function withUnquoted(batch: RecordBatch): Promise<RecordBatch> {
 }
 
 export async function* asColumns(batches: AsyncIterable<RecordBatch>): AsyncGenerator<RecordBatch> {
-  for await (const batch of batches) yield await withUnquoted(batch);
+  for await (const batch of batches) yield withStored(await withUnquoted(batch), batch);
 }
 
 export class TaskValues {
