@@ -45,13 +45,14 @@ export async function spool(source: ByteSource, path: string, bytesMax: number):
 
 /**
  * A source that is copied to a spool file while it is read, so that it can be read again. A source above the limit is
- * not kept.
+ * not kept, unless it `stopsAtLimit`: its first read then throws there, and it can be read one more time.
  */
 export class CopiedSource implements AsyncDisposable {
   readonly #pieces: AsyncIterator<Uint8Array>;
   readonly #file: FileHandle;
   readonly #path: string;
   readonly #bytesMax: number;
+  readonly #stopsAtLimit: boolean;
   #bytes = 0;
   #isKept = true;
   /** Pieces that are not written yet. A write of its own for each packet would take longer than reading CSV. */
@@ -59,35 +60,53 @@ export class CopiedSource implements AsyncDisposable {
   #heldBytes = 0;
   #writing: Promise<void> = Promise.resolve();
 
-  private constructor(source: ByteSource, file: FileHandle, path: string, bytesMax: number) {
+  private constructor(source: ByteSource, file: FileHandle, path: string, bytesMax: number, stopsAtLimit: boolean) {
     this.#pieces = source[Symbol.asyncIterator]();
     this.#file = file;
     this.#path = path;
     this.#bytesMax = bytesMax;
+    this.#stopsAtLimit = stopsAtLimit;
   }
 
-  static async open(source: ByteSource, path: string, bytesMax: number): Promise<CopiedSource> {
-    return new CopiedSource(source, await open(path, 'wx+', 0o600), path, bytesMax);
+  static async open(source: ByteSource, path: string, bytesMax: number, stopsAtLimit = false): Promise<CopiedSource> {
+    return new CopiedSource(source, await open(path, 'wx+', 0o600), path, bytesMax, stopsAtLimit);
+  }
+
+  get isStopped(): boolean {
+    return this.#stopsAtLimit && this.#bytes > this.#bytesMax;
   }
 
   /** Reads the source for the first time. It stays open when the consumer stops early. */
   async *first(): ByteSource {
-    for (let piece = await this.#next(); piece !== null; piece = await this.#next()) yield piece;
+    for (let piece = await this.#next(); piece !== null; piece = await this.#next()) {
+      if (this.isStopped) throw new PolarisError('BODY_TOO_LARGE', `The copy has more than ${this.#bytesMax} bytes.`);
+      yield piece;
+    }
   }
 
   /** Copies the rest of the source, and reads it from the start. Null if it is above the limit. */
   async again(): Promise<ByteSource | null> {
-    while (this.#isKept && (await this.#next()) !== null);
+    while (this.#isKept && !this.isStopped && (await this.#next()) !== null);
+    if (this.isStopped) return null;
     if (this.#isKept) await this.#write();
     await this.#writing;
     return this.#isKept ? rangeReader(this.#file)(0, this.#bytes) : null;
+  }
+
+  /** Reads a stopped source from the start: the copy, and then the rest. */
+  async *last(): ByteSource {
+    await this.#write();
+    await this.#writing;
+    yield* rangeReader(this.#file)(0, this.#bytes);
+    await this.#file.truncate();
+    for (let next = await this.#pieces.next(); next.done !== true; next = await this.#pieces.next()) yield next.value;
   }
 
   async #next(): Promise<Uint8Array | null> {
     const { done, value } = await this.#pieces.next();
     if (done === true) return null;
     this.#bytes += value.byteLength;
-    if (this.#isKept && this.#bytes > this.#bytesMax) {
+    if (this.#isKept && !this.#stopsAtLimit && this.#bytes > this.#bytesMax) {
       this.#isKept = false;
       this.#held = [];
       await this.#writing;

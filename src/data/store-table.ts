@@ -3,12 +3,15 @@
  *
  * Rows are passed on while they arrive. If a later one does not fit, what was stored is dropped, and the table is read
  * again from a temporary file: once to find the types that fit all rows, and once to store it.
+ *
+ * JSON that outgrows that file starts over, with a column for the keys of each row, since any later row may lack one.
  */
 import { must } from '../base/assert.ts';
 import { GIB } from '../base/units.ts';
 import type { BatchSource, ByteSource } from './arrow/sources.ts';
 import { decodeText } from './decode-text.ts';
 import type { Format, FormatOptions } from './formats.ts';
+import { eachWithoutExact } from './rows/exact-rows.ts';
 import { CopiedSource, reported } from './spool.ts';
 import { LateTypeError } from './text/late-type.ts';
 
@@ -24,11 +27,17 @@ export async function storeTable<T>(
   body: ByteSource,
   options: FormatOptions,
   store: (batches: BatchSource) => Promise<T>,
+  rereadBytesMax = REREAD_BYTES_MAX,
 ): Promise<T> {
   const { charset = null, spoolBytesMax: bytesMax } = options;
   const source = format.isText === true ? decodeText(body, { charset, bytesMax }) : body;
-  if (format.infer === undefined) return store(format.read(source, options));
-  await using copy = await CopiedSource.open(source, options.spoolPath, REREAD_BYTES_MAX);
+  if (format.infer === undefined) {
+    const batches = format.read(source, options);
+    // A client may send the hidden column, which an older node would show to job code.
+    return store(options.marksValues === false ? eachWithoutExact(batches) : batches);
+  }
+  const stopsAtLimit = format.name === 'jsonl' && options.marksValues === true;
+  await using copy = await CopiedSource.open(source, options.spoolPath, rereadBytesMax, stopsAtLimit);
   let late: LateTypeError | null = null;
   async function* first(): BatchSource {
     try {
@@ -42,9 +51,11 @@ export async function storeTable<T>(
   try {
     return await store(first());
   } catch (error) {
-    if (late === null) throw error;
+    if (late === null && !copy.isStopped) throw error;
   }
   const again = await copy.again();
+  if (copy.isStopped)
+    return await store(format.read(reported(copy.last(), options.onWork), { ...options, isReadOnce: true }));
   if (again === null) throw late;
   const read = await format.infer(reported(again, options.onWork), options);
   return await store(read(must(await copy.again(), 'the copy is complete')));

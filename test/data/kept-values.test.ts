@@ -1,4 +1,6 @@
+import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
 import { typeText } from '../../src/data/arrow/column-type.ts';
@@ -9,10 +11,12 @@ import { rowReader } from '../../src/data/rows/input-values.ts';
 import { PlainRows } from '../../src/data/rows/plain-rows.ts';
 import { batchesOfRows } from '../../src/data/rows/row-batches.ts';
 import { withMixedValues } from '../../src/data/rows/shown-columns.ts';
+import { storeTable } from '../../src/data/store-table.ts';
 import { ANY_TABLE } from '../../src/data/table-limits.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
 import { INFER_ROWS_MAX } from '../../src/data/text/row-chunks.ts';
 import { SOURCE_TYPES } from '../../src/protocol/api/media-types.ts';
+import { collect, inPieces } from './arbitrary.ts';
 import { workbookOf } from './xlsx/workbooks.ts';
 
 const CSV = 'text/csv';
@@ -59,6 +63,17 @@ describe.each([true, false])('JSON with asWritten %s', (asWritten) => {
   ])('%s', async (_, rows) => {
     const text = rows.map((row) => JSON.stringify(row)).join('\n');
     expect(rowsOf(await put(JSONL, text, asWritten)).slice(-2)).toStrictEqual(rows.slice(-2));
+  });
+
+  test.each([
+    ['before', [...full, { id: 1, count: null }, { id: 2 }, ...full, ...full]],
+    ['after', [...full, ...full, ...full, { id: 1, count: null }, { id: 2 }]],
+  ])('a file too large to be read again keeps a key missing %s that size', async (_, rows) => {
+    const text = Buffer.from(rows.map((row) => JSON.stringify(row)).join('\n'));
+    const spool = { spoolPath: join(tmpdir(), randomUUID()), spoolBytesMax: text.length };
+    const options = { ...spool, types: {}, marksValues: true, asWritten };
+    const batches = await storeTable(formatOf(JSONL), inPieces(text, 4_096), options, collect, text.length * 0.6);
+    expect(rowsOf(batches)).toStrictEqual(rows);
   });
 
   test('a late null stays null, although an early row lacks its key', async () => {

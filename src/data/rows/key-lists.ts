@@ -7,11 +7,16 @@ import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
 import { entriesOf, isObject, type Json, type JsonObject } from '../text/json-parser.ts';
 import type { Row } from '../text/row-chunks.ts';
 import { withExactColumn, withSources } from './exact-rows.ts';
+import { hasFields, rowReader } from './input-values.ts';
 import { IN_COLUMN } from './tagged-json.ts';
 
-/** Appends EXACT_COLUMN to the batch of these rows. */
-export function withKeyLists({ schema, data, numRows }: RecordBatch, rows: readonly Row<JsonObject>[]): RecordBatch {
+/** Appends EXACT_COLUMN to the batch of these rows. @param rows null if each has all keys */
+export function withKeyLists(
+  { schema, data, numRows }: RecordBatch,
+  rows: readonly Row<JsonObject>[] | null,
+): RecordBatch {
   const listed = batchOf(withExactColumn(schema), [...data.children, nullColumn(new Utf8(), numRows)], numRows);
+  if (rows === null) return listed;
   const outline = outlineFor(data.type);
   return withSources(
     listed,
@@ -30,4 +35,24 @@ function outlineFor(type: DataType): (json: Json) => unknown {
   if (kindOf(type) !== 'list' || fieldsOf(elementOf(type).type).length === 0) return () => IN_COLUMN;
   const outline = outlineFor(elementOf(type).type);
   return (json) => (Array.isArray(json) ? json.map(outline) : IN_COLUMN);
+}
+
+/**
+ * Fills EXACT_COLUMN of a table of several files with the keys that the rows have in their own file.
+ * @param added the columns that each row gets from the path of its file
+ */
+export function withKeysOf(own: RecordBatch, joined: RecordBatch, added: readonly string[]): RecordBatch {
+  const read = rowReader(own);
+  const fromPath = Object.fromEntries(added.map((name) => [name, IN_COLUMN]));
+  return withSources(
+    joined,
+    (at) => ({ ...(outlineOf(read(at)) as object), ...fromPath }),
+    (columns) => columns,
+  );
+}
+
+function outlineOf(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(outlineOf);
+  if (!hasFields(value)) return IN_COLUMN;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, outlineOf(item)]));
 }

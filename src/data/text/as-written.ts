@@ -52,6 +52,8 @@ export interface Reading extends Omit<TableReading, 'types'> {
   readonly asWritten?: boolean | undefined;
   /** Whether marks record missing keys of JSON and mixed columns of sheets. The columns of a stream have no marks. */
   readonly marksValues?: boolean | undefined;
+  /** The table is too large to be read again, so the first rows of JSON must not decide which keys may be missing. */
+  readonly isReadOnce?: boolean;
   /** Whether a warning counts the empty lines. By default it does for a table that is read as written. */
   readonly countsEmptyLines?: boolean | undefined;
   /** For an append: the table's column names, which are used if the CSV has no header. */

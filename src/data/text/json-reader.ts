@@ -108,32 +108,33 @@ export async function* readJsonLines(
   given: GivenTypes = {},
   inferred?: JsonShapes,
   reading: Reading = {},
-  withKeyLists: (batch: RecordBatch, rows: readonly Row<JsonObject>[]) => RecordBatch = (batch) => batch,
+  withKeyLists: (batch: RecordBatch, rows: readonly Row<JsonObject>[] | null) => RecordBatch = (batch) => batch,
 ): BatchSource {
-  const { asWritten = false, isAppend = false, asked = given } = reading;
+  const { asWritten = false, isAppend = false, isReadOnce = false, asked = given } = reading;
   const types = { ...inferred?.decimals, ...given };
   let columns: Columns | null = null;
   let rounded: readonly ChangedCell[] = [];
   const takesText: TakesText = (name) => columns?.texts.has(name) === true;
   const emptyLines = new EmptyLines();
   const keys = keyCountsFor(reading, types);
-  let listsKeys = inferred?.listsKeys;
+  let listsKeys = isReadOnce ? keys !== null : inferred?.listsKeys;
   let optional = inferred?.optional;
   for await (const chunk of chunksOf(readRows(source, types, reading, takesText, emptyLines))) {
     keys?.add(chunk);
-    if (keys !== null && reading.marksValues === true && inferred?.optional === undefined) {
+    if (keys !== null && reading.marksValues === true && !isReadOnce && inferred?.optional === undefined) {
       optional ??= keys.optional();
-      listsKeys ??= needsKeyList(keys, reading);
+      listsKeys ??= keys.ambiguous() !== undefined;
       requireSameOptional(optional, keys.optional(), chunk);
-      if (!listsKeys && needsKeyList(keys, reading)) throw lateKeyError(keys.ambiguous()!, chunk);
+      if (!listsKeys && keys.ambiguous() !== undefined) throw lateKeyError(keys.ambiguous()!, chunk);
     }
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten, optional);
     if (!asWritten && rounded.length === 0) rounded = roundedCells(chunk, types, asked);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
+    const hasAllKeys = isReadOnce && keys?.lacksKeys() === false;
     for (let at = 0; at < chunk.length; at += rowsMax) {
       const rows = chunk.slice(at, at + rowsMax);
       const made = batch(columns, rows, reading);
-      yield listsKeys === true ? withKeyLists(made, rows) : made;
+      yield listsKeys === true ? withKeyLists(made, hasAllKeys ? null : rows) : made;
     }
   }
   if (keys !== null && asWritten) reading.onMissingKeys?.(keys.missing());
@@ -149,11 +150,6 @@ function keyCountsFor({ asWritten, marksValues, emptyLines }: Reading, types: Gi
   return new KeyCounts((name) => asWritten !== true && givenType(types, name) === undefined);
 }
 
-/** The files of a folder get other columns when they are joined. */
-function needsKeyList(keys: KeyCounts, { isPart }: Reading): boolean {
-  return isPart !== true && keys.ambiguous() !== undefined;
-}
-
 /** @throws LateTypeError if the marks of the first rows do not fit the rows so far */
 function requireSameOptional(marked: ReadonlySet<string>, found: ReadonlySet<string>, rows: readonly JsonRow[]): void {
   const name = [...marked, ...found].find((one) => marked.has(one) !== found.has(one));
@@ -162,8 +158,7 @@ function requireSameOptional(marked: ReadonlySet<string>, found: ReadonlySet<str
 
 function lateKeyError(name: string, rows: readonly JsonRow[]): LateTypeError {
   const place = `After line ${rows[0]!.line - 1}, the key ${excerpt(name)}`;
-  const advice = 'put the folder of the file as a dataset, which reads all rows first';
-  const detail = `${place} is missing or null, unlike in the first rows; ${advice}.`;
+  const detail = `${place} is missing or null, unlike in the first rows.`;
   return new LateTypeError(new PolarisError('BAD_DATA', detail));
 }
 
@@ -185,7 +180,7 @@ export async function inferJson(
   const decimals = digits?.types((name) => ['float', 'int'].includes(shapes.get(name)?.kind ?? '')) ?? {};
   return Object.assign(shapes, {
     optional: keys?.optional(),
-    listsKeys: keys !== null && needsKeyList(keys, reading),
+    listsKeys: keys?.ambiguous() !== undefined,
     decimals,
   });
 }
@@ -425,7 +420,8 @@ function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow
       if (type !== undefined) return toGivenType(type === 'utf8' ? (spelling ?? json) : json, type, reading);
       if (spellings !== undefined && !fitsWritten(shape, json, spelling !== undefined))
         throw new ShapeError('is not written like those of the first rows');
-      if (shape.kind === 'json' || shape.kind === 'quoted') return json === null ? null : (spelling ?? writtenText(json));
+      if (shape.kind === 'json' || shape.kind === 'quoted')
+        return json === null ? null : (spelling ?? writtenText(json));
       return isShape(shape) ? toValue(json, field.type) : toGivenType(spelling ?? json, 'utf8', reading);
     };
     const values = rows.map(({ row, line, text, spellings, strings }) => {
