@@ -16,8 +16,11 @@ import fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { errorText } from '../../src/base/errors.ts';
 import { PACKAGE_DIR } from '../../src/base/system/package.ts';
+import { joinFiles } from '../../src/cli/dataset/joined-files.ts';
 import { runJobType } from '../../src/client/testing/index.ts';
+import { bytesOf } from '../../src/data/arrow/sources.ts';
 import type { JobJson, TaskContext } from '../../src/index.ts';
+import { MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
 import { project } from '../client/code-project.ts';
 import { value } from '../data/plain-values.ts';
 import { needs } from '../support/needs.ts';
@@ -261,6 +264,51 @@ test('a stored table and a stream', async () => {
   for (const input of ['values', 'appended'])
     expectSame('table', (await reported(await client.submit({ code, input })))[0], row, input);
 });
+
+const SPARSE = [
+  { id: 0, a: null, o: { x: 1, list: [{ p: null }, {}] } },
+  { id: 1, o: { y: 'b' } },
+  { id: 2, a: 5, o: { z: true } },
+];
+
+test.each(['a file', 'several files', 'a mixed column'])(
+  'code, programs and requests get the JSON of %s',
+  async (kind) => {
+    const { client } = cluster();
+    const rows = kind === 'a mixed column' ? [{ v: 5 }, { v: '5' }, { v: 'n/a' }, { v: null }, {}] : SPARSE;
+    const lines = rows.map((row) => JSON.stringify(row));
+    if (kind === 'several files') {
+      const dir = project(Object.fromEntries(lines.map((line, at) => [`${at}.jsonl`, line])));
+      const files = lines.map((_, at) => ({ path: join(dir, `${at}.jsonl`), format: 'jsonl' }) as const);
+      const table = await bytesOf((await joinFiles(files, {}, null)).read());
+      await client.datasets.put('rows', table, { contentType: MEDIA_TYPES.arrow });
+    } else {
+      const options = { contentType: MEDIA_TYPES.jsonl, asWritten: kind === 'a mixed column' };
+      await client.datasets.put('rows', Buffer.from(lines.join('\n')), options);
+    }
+    expect(show(await reported(await client.submit({ code: reportsRow(), input: 'rows' })))).toBe(show(rows));
+
+    const bodies: string[] = [];
+    const service = createServer(async (request, response) => {
+      bodies.push(await text(request));
+      response.end('{}');
+    }).listen(0, '127.0.0.1');
+    onTestFinished(() => void service.close().closeAllConnections());
+    await once(service, 'listening');
+    const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}/`;
+    const metadata = { url, body: '{rows}', chunk: 2, headers: { 'Content-Type': 'application/x-ndjson' } };
+    const sent = await client.submit({ name: 'http', input: 'rows', metadata });
+    const { state, reason } = await client.wait(sent.id);
+    expect(state, reason ?? '').toBe('done');
+    expect(bodies.join('').trim().split('\n').sort()).toEqual(lines.toSorted());
+
+    const { id } = await client.submit({ name: 'exec', input: 'rows', metadata: { command: ['cat'], stdin: 'jsonl' } });
+    await client.wait(id);
+    const printed: string[] = [];
+    for await (const { text } of client.logs(id)) printed.push(text);
+    expect(printed.sort()).toEqual(lines.toSorted());
+  },
+);
 
 test('a result as the next input', async () => {
   const { client } = cluster();

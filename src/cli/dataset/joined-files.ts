@@ -17,7 +17,7 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX } from '../../base/limits.ts';
 import { writeArrowStream } from '../../data/arrow/arrow-stream.ts';
 import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
-import { kindOf, typeText } from '../../data/arrow/column-type.ts';
+import { fieldsOf, kindOf, typeText } from '../../data/arrow/column-type.ts';
 import { valuesOf } from '../../data/arrow/column-values.ts';
 import { type BatchSource, type ByteSource, rangeReader } from '../../data/arrow/sources.ts';
 import { sameSchema } from '../../data/arrow/table-schema.ts';
@@ -26,6 +26,8 @@ import { decodeText, isKnownCharset } from '../../data/decode-text.ts';
 import { type FormatOptions, formatNamed, requireSheets } from '../../data/formats.ts';
 import { readParquet } from '../../data/parquet/parquet-reader.ts';
 import { type ReadWarnings, readWarnings } from '../../data/read-warnings.ts';
+import { hasExactColumn, withExactColumn, withoutExact } from '../../data/rows/exact-rows.ts';
+import { withKeysOf } from '../../data/rows/key-lists.ts';
 import { withUnquoted } from '../../data/rows/shown-columns.ts';
 import { hasSheetValues, hasWrittenJson, isOptional, optionalField } from '../../data/text/as-written.ts';
 import { TableSpellings } from '../../data/text/column-spelling.ts';
@@ -67,6 +69,8 @@ interface Part extends Opened {
   readonly empty: ReadonlySet<string>;
   /** For JSON, the keys that some object has as null. */
   readonly withNulls: ReadonlySet<string>;
+  /** For JSON, whether the marks of its columns cannot tell which keys are missing. */
+  readonly listsKeys: boolean;
   /** The partition keys in the file's path, such as `year=2026`, which apply to all its rows. */
   readonly keys: ReadonlyMap<string, string | null>;
 }
@@ -94,13 +98,19 @@ export async function joinFiles(
   const noted = lackingColumns(typed);
   const parts = withNullKeys(typed, noted);
   const fields = await commonFields(parts, options, spellings, noted);
-  const schema = new Schema([...fields, ...keyFields(parts, fields, options.types)]);
+  const shown = new Schema([...fields, ...keyFields(parts, fields, options.types)]);
+  const listsKeys = parts.some((part) => losesKeys(part, fields));
+  const schema = listsKeys ? withExactColumn(shown) : shown;
   const unknown = Object.keys(options.types).find((name) => !schema.names.includes(name));
   if (unknown !== undefined && parts.some(hasCells)) throw missingColumn(unknown);
   async function* batches(): BatchSource {
     for (const part of parts) {
+      const added = listsKeys ? shown.names.map(String).filter((name) => isFromPath(name, part, fields)) : [];
       try {
-        for await (const batch of part.batches()) yield fitted(batch, part, schema, options);
+        for await (const batch of part.batches()) {
+          const joined = fitted(withoutExact(batch), part, schema, options);
+          yield listsKeys && part.format === 'jsonl' ? withKeysOf(batch, joined, added) : joined;
+        }
       } catch (thrown) {
         throw inFile(part, thrown);
       }
@@ -134,7 +144,10 @@ async function partOf(file: Opened, options: Options): Promise<Part> {
     let schema: Schema | null = null;
     let empty: readonly string[] = [];
     const withNulls = new Set<string>();
-    for await (const batch of file.batches()) {
+    let listsKeys = false;
+    for await (const stored of file.batches()) {
+      listsKeys = hasExactColumn(stored.schema);
+      const batch = withoutExact(stored);
       if (schema === null) empty = batch.schema.fields.map(({ name }) => name);
       schema = batch.schema;
       const columns = columnsOf(batch);
@@ -144,7 +157,7 @@ async function partOf(file: Opened, options: Options): Promise<Part> {
       if (empty.length === 0 && file.format !== 'jsonl') break;
     }
     const keys = partitionKeys(file.path);
-    return { ...file, schema: must(schema, 'a table has a batch'), empty: new Set(empty), withNulls, keys };
+    return { ...file, schema: must(schema, 'a table has a batch'), empty: new Set(empty), withNulls, listsKeys, keys };
   } catch (thrown) {
     throw inFile(file, thrown);
   }
@@ -277,6 +290,30 @@ function withCommonMarks(field: Field, parts: readonly Part[]): Field {
   const lacks = ({ schema }: Part): boolean => schema.fields.every((own) => own.name !== name || isOptional(own));
   const isExact = (part: Part): boolean => part.format === 'jsonl' && !part.withNulls.has(name) && !part.keys.has(name);
   return parts.some(lacks) && parts.every(isExact) ? optionalField(field) : field;
+}
+
+/** Returns true if the common columns would give an object of this JSON file a key that it lacks. */
+function losesKeys({ format, schema, listsKeys, keys }: Part, fields: readonly Field[]): boolean {
+  if (format !== 'jsonl') return false;
+  const own = new Map(schema.fields.map((field) => [field.name, field]));
+  const isLost = (common: Field): boolean => {
+    const field = own.get(common.name);
+    if (field === undefined) return !isOptional(common) && !keys.has(common.name);
+    return (isOptional(field) && !isOptional(common)) || lacksFields(field, common);
+  };
+  return listsKeys || fields.some(isLost);
+}
+
+function lacksFields(own: Field, common: Field): boolean {
+  const [fields, all] = [fieldsOf(own.type), fieldsOf(common.type)];
+  if (kindOf(own.type) !== 'struct')
+    return fields.some((item, at) => all[at] !== undefined && lacksFields(item, all[at]));
+  const byName = new Map(fields.map((field) => [field.name, field]));
+  return all.some((field) => !byName.has(field.name) || lacksFields(byName.get(field.name)!, field));
+}
+
+function isFromPath(name: string, { keys, schema }: Part, fields: readonly Field[]): boolean {
+  return keys.has(name) ? !schema.names.includes(name) : fields.every((field) => field.name !== name);
 }
 
 function hasCells({ format }: TableFile): boolean {
