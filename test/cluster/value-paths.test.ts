@@ -19,7 +19,7 @@ import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { joinFiles } from '../../src/cli/dataset/joined-files.ts';
 import { runJobType } from '../../src/client/testing/index.ts';
 import { bytesOf } from '../../src/data/arrow/sources.ts';
-import type { JobJson, TaskContext } from '../../src/index.ts';
+import { type JobJson, runner, type TaskContext } from '../../src/index.ts';
 import { MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
 import { project } from '../client/code-project.ts';
 import { value } from '../data/plain-values.ts';
@@ -309,6 +309,31 @@ test.each(['a file', 'several files', 'a mixed column'])(
     expect(printed.sort()).toEqual(lines.toSorted());
   },
 );
+
+test.each([true, false])('a runner gets the rows of JSON with asWritten %s', async (asWritten) => {
+  const { client, url, namespace } = cluster();
+  const rows = asWritten ? [{ v: 5 }, { v: '5' }, { v: null }, {}] : SPARSE;
+  const lines = rows.map((row) => JSON.stringify(row)).join('\n');
+  await client.datasets.put('rows', Buffer.from(lines), { contentType: MEDIA_TYPES.jsonl, asWritten });
+  const got: unknown[] = [];
+  const names = new Set<unknown>();
+  const plain = async (task: TaskContext) => {
+    for await (const { row } of task.rows()) got.push(row);
+  };
+  const arrow = async (task: TaskContext) => {
+    for await (const { batch } of task.batches()) for (const name of batch.schema.names) names.add(name);
+  };
+  const stop = new AbortController();
+  const running = runner({ urls: [url], namespace, worker: 'app', types: { plain, arrow }, signal: stop.signal });
+  try {
+    for (const name of ['plain', 'arrow']) await client.wait((await client.submit({ name, input: 'rows' })).id);
+  } finally {
+    stop.abort();
+    await running;
+  }
+  expect(show(got)).toBe(show(rows));
+  expect([...names]).toEqual(Object.keys(rows[0]!));
+});
 
 test('a result as the next input', async () => {
   const { client } = cluster();

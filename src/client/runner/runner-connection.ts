@@ -11,7 +11,7 @@ import { append } from '../../base/collections/maps.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_TRY_MS, EXTENDED_TTL_MS_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import { ORIGINS_HEADER, ORIGINS_HEADER_LENGTH_MAX } from '../../base/tables/row-origins.ts';
-import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
+import { MEDIA_TYPES, SHOWN_AS_VALUES } from '../../protocol/api/media-types.ts';
 import {
   INLINE_HEADER,
   KNOWN_NODES_HEADER,
@@ -128,7 +128,9 @@ export class RunnerConnection {
 
   /** Downloads from one node. @throws PolarisError as `ask`, also while the bytes are read */
   read(path: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    const wanted = { path: `/v1/tasks/${path}`, headers: { accept: MEDIA_TYPES.arrow }, signal };
+    // As on a node, the task itself makes plain values or Arrow's views of the rows.
+    const accept = `${MEDIA_TYPES.arrow}; shown-as=${SHOWN_AS_VALUES}`;
+    const wanted = { path: `/v1/tasks/${path}`, headers: { accept }, signal };
     return this.#atOne(signal, async (node) => {
       const content = resultOf(await download(node, CLIENT_TRY_MS, wanted, () => ({})));
       if (content === null) throw new PolarisError('INTERNAL', 'a download without a condition cannot be unchanged');
