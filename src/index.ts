@@ -72,6 +72,7 @@ export type {
   TraceOptions,
   WithCode,
 } from './client/submit/submit-options.ts';
+export { UnsureSubmitError } from './client/submit/submitter.ts';
 export type { Columns, TableLike } from './client/table-like.ts';
 export { StoreBatchError, type StoreOptions } from './client/tables.ts';
 export type { Content, DatasetContent } from './client/transport/download.ts';

@@ -22,11 +22,18 @@ const WATCH_INTERVAL_MS = 250;
 const HELD_MAX = 16;
 let heldCount = 0;
 
+/** Many waits of this process lengthen the interval, so that their polls leave the node time for the jobs. */
+const POLLS_PER_SECOND_MAX = 2_000;
+let waitCount = 0;
+
 /** How long `wait` lets the tasks of a self-paused job report their last points. Bounded, since a call may hang. */
 const LAST_REPORTS_MS = 5_000;
 
 /** Maximum jobs of an `after` chain that one poll inspects, with one request each. */
 const FOLLOWED_MAX = 16;
+
+/** A timer with a longer delay fires at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
 const FINISHED: readonly JobState[] = ['done', 'failed', 'cancelled'];
 
@@ -54,6 +61,15 @@ interface WaitingClient extends JobReads {
 }
 
 export async function waitForJob(client: WaitingClient, api: Api, id: string, options: WaitOptions): Promise<JobJson> {
+  waitCount += 1;
+  try {
+    return await pollUntilEnd(client, api, id, options);
+  } finally {
+    waitCount -= 1;
+  }
+}
+
+async function pollUntilEnd(client: WaitingClient, api: Api, id: string, options: WaitOptions): Promise<JobJson> {
   const deadline = options.timeoutMs === undefined ? Number.POSITIVE_INFINITY : performance.now() + options.timeoutMs;
   const aim = options.row === undefined ? 'end' : `finish row ${options.row}`;
   let settledAt: number | undefined;
@@ -63,7 +79,8 @@ export async function waitForJob(client: WaitingClient, api: Api, id: string, op
     if (leftMs <= 0) throw new PolarisError('TIMED_OUT', `job ${id} did not ${aim} in time`);
     const timeoutMs = Math.min(api.timeoutMs, leftMs);
     const mayHold = options.changed === undefined && timeoutMs > 2 * WATCH_INTERVAL_MS && heldCount < HELD_MAX;
-    const job = await poll(api, id, { timeoutMs, signal: options.signal }, mayHold && !isFirst);
+    const queuedMsMax = leftMs < TIMER_MS_MAX ? leftMs : undefined;
+    const job = await poll(api, id, { timeoutMs, queuedMsMax, signal: options.signal }, mayHold && !isFirst);
     await options.onLook?.(job);
     if (options.row !== undefined && (await isRowDone(client, job, options.row))) return job;
     if (FINISHED.includes(job.state)) return job;
@@ -76,19 +93,22 @@ export async function waitForJob(client: WaitingClient, api: Api, id: string, op
       await options.changed(restMs);
       continue;
     }
-    if (mayHold && isFirst) continue;
+    // A long interval leaves time for another poll before the deadline.
+    const intervalMs = Math.max(WATCH_INTERVAL_MS, Math.min((1_000 * waitCount) / POLLS_PER_SECOND_MAX, restMs / 2));
+    if (mayHold && isFirst && intervalMs === WATCH_INTERVAL_MS) continue;
     // Keep the interval even if the poll was not held, as behind a proxy that drops its header.
-    const pauseMs = Math.min(WATCH_INTERVAL_MS - (mayHold ? performance.now() - polledAt : 0), restMs);
+    const pauseMs = Math.min(intervalMs - (mayHold ? performance.now() - polledAt : 0), restMs);
     if (pauseMs >= 1) await sleep(pauseMs, undefined, { signal: options.signal });
   }
 }
 
 async function poll(api: Api, id: string, limits: TryOptions, isHeld: boolean): Promise<JobJson> {
   const options = { ...limits, retriesUnreachable: true };
-  if (!isHeld) return api.get(jobPath(id), options);
+  if (!isHeld) return api.get(jobPath(id), { ...options, queue: api.polls });
   heldCount += 1;
   try {
-    return await api.send('GET', jobPath(id), { ...options, headers: { [WAIT_HEADER]: String(WATCH_INTERVAL_MS) } });
+    const headers = { [WAIT_HEADER]: String(WATCH_INTERVAL_MS) };
+    return await api.send('GET', jobPath(id), { ...options, headers, queue: null });
   } finally {
     heldCount -= 1;
   }

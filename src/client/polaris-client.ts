@@ -173,7 +173,8 @@ export class PolarisClient {
    * ```
    *
    * @throws PolarisError SPEC_CONFLICT if the id belongs to a different job; UNKNOWN_JOB_TYPE, BAD_METADATA, BAD_OPTION
-   *   or BAD_RANGE if the request is invalid; BAD_CODE with file and line, CODE_TOO_LARGE
+   *   or BAD_RANGE if the request is invalid; BAD_CODE with file and line, CODE_TOO_LARGE. UnsureSubmitError if the job
+   *   may have been created
    */
   submit(
     request: SubmitRequest | WithCode<SubmitRequest>,
@@ -223,7 +224,7 @@ export class PolarisClient {
    * const results = await client.submitBatch([{ name: 'mail', input: 'spain' }, { name: 'mail', input: 'italy' }]);
    * ```
    *
-   * @throws PolarisError if a job is malformed, in which case later jobs are not submitted
+   * @throws PolarisError if a job is malformed, in which case later jobs are not submitted; UnsureSubmitError
    */
   submitBatch(
     requests: readonly (SubmitRequest | WithCode<SubmitRequest>)[],

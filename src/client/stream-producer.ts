@@ -59,6 +59,7 @@ export class StreamProducer {
     try {
       const sequence = this.#sequence + 1;
       const answer = await this.#api.upload<AppendJson>(source, {
+        queue: null,
         method: 'POST',
         path: `/v1/streams/${encodeURIComponent(this.#stream)}${queryText({ ...readingOf(options) })}`,
         headers: {

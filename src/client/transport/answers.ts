@@ -111,6 +111,14 @@ export function noAnswer(thrown: unknown, url: string, inTime: boolean): Polaris
   return new PolarisError('UNREACHABLE', `cannot reach ${url}: ${causeText(thrown)}`, { cause: thrown });
 }
 
+/** Returns true if the attempt has failed before it had a connection, so that no node can have got the request. */
+export function wasNotSent({ code, cause }: PolarisError): boolean {
+  if (code !== 'UNREACHABLE') return false;
+  const first: unknown = cause instanceof AggregateError ? cause.errors[0] : cause;
+  const syscall = (first as { readonly syscall?: unknown } | undefined)?.syscall;
+  return syscall === 'connect' || syscall === 'getaddrinfo' || (cause !== undefined && tlsFailure(cause) !== null);
+}
+
 /**
  * What is wrong with a certificate, or the code of a system error such as ECONNREFUSED, which says more than its text.
  */

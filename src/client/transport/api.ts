@@ -1,11 +1,15 @@
 /**
  * Api: the kinds of requests that the SDK sends, each with retries over several nodes.
+ *
+ * Short and long requests have a queue each, so that slow ones do not delay the others. Requests that wait for an event
+ * or for rows have none, since they may take any time.
  */
 
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import { CLIENT_SEND_TRIES_MIN, CONNECTION_SILENCE_MS, PAGE_ITEMS_MAX } from '../../base/limits.ts';
 import { queryText } from './answers.ts';
+import { CallQueue } from './call-queue.ts';
 import type { Content } from './download.ts';
 import { type DownloadOptions, download, type Heading } from './download.ts';
 import type { Question } from './exchange.ts';
@@ -13,6 +17,11 @@ import { ask, askJson, isGood, refusalIn } from './exchange.ts';
 import { resumed } from './resumed.ts';
 import { Retries, type TryOptions } from './retries.ts';
 import { type DataSource, Upload, type UploadOptions } from './upload.ts';
+
+/** Enough requests to fill the leader's commits, and a small part of the connections that a node accepts. */
+const SHORT_CALLS_MAX = 64;
+/** Half of the tables that a node transfers at once. A download counts only until its headers have arrived. */
+const LONG_CALLS_MAX = 32;
 
 type RequestOptions<T> = TryOptions<NoInfer<T>> & Pick<Question, 'headers' | 'body'>;
 type Download = DownloadOptions & TryOptions;
@@ -29,14 +38,19 @@ interface PageOptions {
 }
 
 export class Api extends Retries {
+  readonly #short = new CallQueue(SHORT_CALLS_MAX);
+  readonly #long = new CallQueue(LONG_CALLS_MAX);
+  /** The queue for the polls of `wait`, which would otherwise keep that of the short requests full. */
+  readonly polls = new CallQueue(SHORT_CALLS_MAX / 2);
+
   /** Sends a request whose body and response are JSON. */
   send<T>(
     method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE',
     path: string,
     options: RequestOptions<T> = {},
   ): Promise<T> {
-    const { headers, body, signal } = options;
-    return this.run<T>({ ...options, isRead: method === 'GET' }, (node, timeoutMs, leftMs) =>
+    const { headers, body, signal, isLong, queue = isLong === true ? this.#long : this.#short } = options;
+    return this.run<T>({ ...options, queue, isRead: method === 'GET' }, (node, timeoutMs, leftMs) =>
       askJson(node, { method, path, headers, body }, { timeoutMs, movingMs: leftMs, signal }),
     );
   }
@@ -76,7 +90,11 @@ export class Api extends Retries {
 
   upload<T>(source: DataSource, options: UploadOptions & TryOptions): Promise<T> {
     const upload = new Upload(source, options);
-    return this.run<T>({ ...options, triesMin: CLIENT_SEND_TRIES_MIN }, (node, tryMs) => upload.send(node, tryMs));
+    // The source of a stream may pause for any time, or wait for another upload.
+    const { queue = source instanceof Uint8Array ? this.#long : null } = options;
+    return this.run<T>({ ...options, queue, triesMin: CLIENT_SEND_TRIES_MIN }, (node, tryMs) =>
+      upload.send(node, tryMs),
+    );
   }
 
   /** Resolves when the headers have arrived, or with null if the content is unchanged (304). */
@@ -97,7 +115,7 @@ export class Api extends Retries {
   }
 
   /**
-   * Continues the body of `open` on another node when it breaks off.
+   * Reads content that exists already, and continues the body of `open` on another node when it breaks off.
    *
    * The cluster has then just lost a node. Another one sends its headers only with the first rows, for which it may
    * need a new leader and a copy of the data. So it gets as long as for any other pause within a transfer.
@@ -105,7 +123,7 @@ export class Api extends Retries {
   resumed<T extends Content | null>(wanted: Download, open: (wanted: Download) => Promise<T>): Promise<T> {
     const timeoutMs = Math.max(wanted.timeoutMs ?? this.timeoutMs, CONNECTION_SILENCE_MS);
     const patient = { ...wanted, isLong: true, timeoutMs, triesMin: this.nodes.length };
-    return resumed((isContinued) => open(isContinued ? patient : wanted), wanted.signal);
+    return resumed((isContinued) => open(isContinued ? patient : { ...wanted, queue: this.#long }), wanted.signal);
   }
 
   /** As `download`, for rows that are still to come. The first may take any time, so a timeout is not an error. */

@@ -2,14 +2,17 @@
  * Retries a call on one node after another, starting with the last one that answered, until it succeeds, fails with an
  * error that is not retryable, or runs out of time.
  *
+ * A call may first wait in a queue (call-queue.ts). Its time counts from its first attempt.
+ *
  * Invariant: only codes that the error table marks as retryable are retried.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { CLIENT_RETRY_MS_MAX, CLIENT_RETRY_MS_MIN, CLIENT_TRY_MS } from '../../base/limits.ts';
-import { RateLimitError, SilenceError, type Tried } from './answers.ts';
+import { RateLimitError, SilenceError, type Tried, wasNotSent } from './answers.ts';
 import { Stopwatch } from './awake-time.ts';
+import type { CallQueue, QueueOptions } from './call-queue.ts';
 import { type Access, type Endpoint, endpointsOf, type Relocate } from './endpoint.ts';
 import { NodeOrder } from './node-order.ts';
 
@@ -24,7 +27,7 @@ export interface Unsure {
   outcome: boolean;
 }
 
-export interface TryOptions<T = never> {
+export interface TryOptions<T = never> extends Pick<QueueOptions, 'queuedMsMax'> {
   /** The timeout for all attempts together. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -39,6 +42,10 @@ export interface TryOptions<T = never> {
   /** If set, only these codes are retried for all of `timeoutMs`, and others only for the client's default timeout. */
   readonly lasting?: readonly ErrorCode[] | undefined;
   readonly unsure?: Unsure | undefined;
+  /** Called after each attempt that may have reached a node, and whose outcome is unknown. */
+  readonly onUnknownOutcome?: (() => void) | undefined;
+  /** The queue in which the call waits for its turn. Without one, it is sent at once. */
+  readonly queue?: CallQueue | null | undefined;
   /**
    * Handlers for refusals that an earlier attempt may have caused. They run only after an attempt without a response.
    */
@@ -58,6 +65,9 @@ const GONE: readonly ErrorCode[] = ['UNREACHABLE', 'STOPPING', 'NO_LEADER'];
 
 /** Sends the request to `node` with a time limit of `tryMs`. The whole call has `leftMs`. */
 type TryOnce<T> = (node: Endpoint, tryMs: number, leftMs: number) => Promise<Tried<T>>;
+
+/** Gives the result of a call after it has left its queue, since a handler of `ifUnsure` may make another call. */
+type Ending<T> = () => T | Promise<T>;
 
 export class Retries {
   nodes: readonly Endpoint[];
@@ -85,15 +95,20 @@ export class Retries {
 
   /** @throws PolarisError of the last attempt */
   async run<T>(options: TryOptions<NoInfer<T>>, tryOnce: TryOnce<T>): Promise<T> {
-    const watch = new Stopwatch();
-    try {
-      return await this.#repeat(options, tryOnce, () => watch.elapsedMs());
-    } finally {
-      watch.stop();
-    }
+    const { queue, signal, queuedMsMax, timeoutMs = this.timeoutMs } = options;
+    const call = async (): Promise<Ending<T>> => {
+      const watch = new Stopwatch();
+      try {
+        return await this.#repeat(options, tryOnce, () => watch.elapsedMs());
+      } finally {
+        watch.stop();
+      }
+    };
+    const ending = await (queue?.run(call, { signal, queuedMsMax, isHasty: timeoutMs < this.timeoutMs }) ?? call());
+    return ending();
   }
 
-  async #repeat<T>(options: TryOptions<NoInfer<T>>, tryOnce: TryOnce<T>, now: () => number): Promise<T> {
+  async #repeat<T>(options: TryOptions<NoInfer<T>>, tryOnce: TryOnce<T>, now: () => number): Promise<Ending<T>> {
     const { nodes } = this;
     const { signal, triesMin = 0, finals = [], lasting, unsure = { outcome: false } } = options;
     let deadline = now() + (options.timeoutMs ?? this.timeoutMs);
@@ -112,12 +127,13 @@ export class Retries {
       const result = await tryOnce(this.nodes[at]!, tryMs, leftMs);
       if (result.ok) {
         this.#order.succeeded(at);
-        return result.value;
+        return () => result.value;
       }
       const { error, final = false } = result;
       if (UNSURE.includes(error.code)) unsure.outcome = true;
+      if (UNSURE.includes(error.code) && !wasNotSent(error)) options.onUnknownOutcome?.();
       const handler = options.ifUnsure?.[error.code];
-      if (unsure.outcome && handler !== undefined) return handler(error);
+      if (unsure.outcome && handler !== undefined) return () => handler(error);
       // Stay on this node when rate-limited. Limits are per node, so failing over would multiply the token's rate.
       const askedMs = error instanceof RateLimitError ? error.retryAfterMs : null;
       if (askedMs === null) at = this.#passOver(at, error, tried);

@@ -2,19 +2,26 @@
 
 A request has a timeout, so it may use the executor of the loop. A wait or an iterator has none: it would starve that executor, and
 `asyncio.run` would wait for it at its end. So `wait` makes one short request at a time, and each iterator has a daemon thread.
+
+An executor is the queue of its requests: their time counts from when a thread takes them, and they fail together in an outage.
 """
 
 from __future__ import annotations
 
 import asyncio
 import functools
+import math
 import queue
 import threading
 import time
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, Coroutine, Generator, Iterable, Optional, Sequence, TypeVar, Union
 
+from ._call_queue import CallQueue
 from .client import LOOK_SECONDS, PolarisClient
+from .errors import PolarisError
+from .process_local import ProcessLocal
+from .transport import TRY_TIMEOUT
 from .types import Job
 
 if TYPE_CHECKING:
@@ -24,16 +31,29 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 _END = object()
-# A held poll occupies one of the executor's threads, of which there are five or more.
+# Polls have their own threads, so that thousands of waits do not delay other requests. A held poll occupies one of them.
+_POLLING = ProcessLocal(lambda: ThreadPoolExecutor(8, "polaris-wait"))
 _HELD_POLLS = threading.Semaphore(2)
+_POLLS_PER_SECOND_MAX = 1000
+"""Many waits of a client lengthen the interval, so that their polls leave the node and this process time for other work."""
 
 
 def _awaited(method: Callable[Concatenate[PolarisClient, P], T]) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
     @functools.wraps(method)
     async def call(self: Any, /, *args: P.args, **named: P.kwargs) -> T:
-        return await asyncio.get_running_loop().run_in_executor(None, lambda: method(self._client, *args, **named))
+        return await _queued(None, self._client._nodes._calls.get(), lambda: method(self._client, *args, **named))
 
     return call
+
+
+def _queued(executor: ThreadPoolExecutor | None, calls: CallQueue, call: Callable[[], T]) -> asyncio.Future[T]:
+    outage = calls.outage
+
+    def run() -> T:
+        calls.require_no_outage_since(outage)
+        return call()
+
+    return asyncio.get_running_loop().run_in_executor(executor, run)
 
 
 def _iterated(method: Callable[Concatenate[PolarisClient, P], Iterable[T]]) -> Callable[Concatenate[Any, P], AsyncIterator[T]]:
@@ -80,24 +100,42 @@ class AsyncPolarisClient:
 
     def __init__(self, urls: Union[str, Sequence[str], None] = None, **settings: Any) -> None:
         self._client = PolarisClient(urls, **settings)
+        self._wait_count = 0
 
     async def wait(self, id: str, timeout: Optional[float] = None, *, row: Optional[int] = None) -> Job:
         """Returns the job when it has ended, as `PolarisClient.wait` does."""
-        begun = time.monotonic()
-        job = await self._poll(id, begun, timeout, row)
+        self._wait_count += 1
+        try:
+            return await self._wait(id, timeout, row)
+        finally:
+            self._wait_count -= 1
+
+    async def _wait(self, id: str, timeout: Optional[float], row: Optional[int]) -> Job:
+        client, begun = self._client, time.monotonic()
+
+        def left() -> float:
+            return math.inf if timeout is None else max(begun + timeout - time.monotonic(), 0)
+
+        async def poll(method: Callable[..., Optional[Job]]) -> Optional[Job]:
+            polled = _queued(_POLLING.get(), client._nodes._polls.get(), lambda: method(id, begun, timeout, row))
+            try:
+                # A poll that has begun ends by itself. This limit is for one that is queued behind others.
+                return await asyncio.wait_for(polled, None if timeout is None else left() + 2 * TRY_TIMEOUT)
+            except asyncio.TimeoutError:
+                raise PolarisError("TIMED_OUT", f"job {id} was not seen to end within {timeout} s") from None
+
+        job = await poll(client._poll)
         while job is None:
             if _HELD_POLLS.acquire(blocking=False):
                 try:
-                    job = await self._held_poll(id, begun, timeout, row)
+                    job = await poll(client._held_poll)
                 finally:
                     _HELD_POLLS.release()
             else:
-                await asyncio.sleep(LOOK_SECONDS)
-                job = await self._poll(id, begun, timeout, row)
+                await asyncio.sleep(max(LOOK_SECONDS, min(self._wait_count / _POLLS_PER_SECOND_MAX, left())))
+                job = await poll(client._poll)
         return job
 
-    _poll = _awaited(PolarisClient._poll)
-    _held_poll = _awaited(PolarisClient._held_poll)
     request = _awaited(PolarisClient.request)
     health_check = _awaited(PolarisClient.health_check)
     cache_stats = _awaited(PolarisClient.cache_stats)

@@ -21,7 +21,7 @@ from ._rerun.driver import REUSE_SECONDS
 from .callee import guard
 from .code.archive import Archive, Path, Source, pack
 from .code.sending import with_code
-from .errors import PolarisError, _ignoring, error_in, range_text
+from .errors import PolarisError, _ignoring, _submitting, error_in, range_text
 from .events import follow
 from .results import _whole_or_part, follow_result
 from .tagged import pack_params
@@ -147,9 +147,10 @@ class PolarisClient:
         is_planned = start is None and points is None and input is None
         timeout = self._timeout + (REUSE_SECONDS if reuse else PLAN_SECONDS if is_planned else 0)
         is_long = is_planned or reuse is not None
-        job: Job = with_code(
-            self._nodes, archive, lambda fields: self._nodes.call("POST", "/v1/jobs", {**body, **fields}, timeout=timeout, long=is_long).json()
-        )
+        with _submitting([str(body["id"])]):
+            job: Job = with_code(
+                self._nodes, archive, lambda fields: self._nodes.call("POST", "/v1/jobs", {**body, **fields}, timeout=timeout, long=is_long).json()
+            )
         _log_warnings([job])
         return job
 
@@ -211,7 +212,9 @@ class PolarisClient:
             check_fields(job.get("metadata"), job.get("name"), f"jobs.{at}.metadata")
         results: List[dict[str, Any]] = []
         for body in _bodies([{**job, "id": job.get("id") or str(uuid.uuid4())} for job in jobs]):
-            for result in self.request("POST", "/v1/jobs/batch", {"jobs": body})["results"]:
+            with _submitting([job["id"] for job in body], [result["id"] for result in results]):
+                answer = self.request("POST", "/v1/jobs/batch", {"jobs": body})
+            for result in answer["results"]:
                 problem = result.pop("problem")
                 results.append({**result, "error": problem and error_in(problem, problem["status"])})
         _log_warnings(results)

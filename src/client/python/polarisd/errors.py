@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from contextlib import contextmanager
-from typing import Any, Iterator, Mapping
+from typing import Any, Iterator, Mapping, Sequence
 
 
 def range_text(start: float, end: float) -> str:
@@ -38,11 +38,30 @@ class PolarisError(Exception):
         """Whether the same request may succeed later, or on another node."""
         self.unsure = False
         """Whether the request may have taken effect all the same: an attempt at it had no answer."""
+        self._may_have_arrived = False
+        """Like `unsure`, but false if those attempts had no connection."""
+        self.ids: list[str] = []
+        """After a submit: the ids of the jobs that may exist all the same. Submitting them again with these ids is safe."""
         self.retry_after: float | None = None
         """With RATE_LIMITED: the seconds that the node asks to wait."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _restore, (type(self), self.args), vars(self)
+
+
+@contextmanager
+def _submitting(ids: Sequence[str], earlier_ids: Sequence[str] = ()) -> Iterator[None]:
+    """Adds the jobs that may exist to an error of an unavailable cluster. `earlier_ids` are those of a batch's answered requests."""
+    try:
+        yield
+    except PolarisError as error:
+        if error.retryable:
+            error.ids = [*earlier_ids, *(ids if error._may_have_arrived else ())]
+        if error.ids:
+            jobs = f"Job {error.ids[0]}" if len(error.ids) == 1 else f"The first {len(error.ids)} jobs"
+            error.detail = f"{error.detail}. {jobs} may have been created"
+            error.args = (f"{error.code}: {error.detail}",)
+        raise
 
 
 class RowFailed(PolarisError):

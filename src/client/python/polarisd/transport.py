@@ -18,6 +18,7 @@ import time
 import urllib.parse
 from typing import IO, Any, Callable, Iterable, Mapping, Sequence, TypeVar
 
+from ._call_queue import CallQueue
 from ._connection import Connection, Patience, Silence
 from ._end_check import EndCheck, end_check
 from ._node_order import NodeOrder
@@ -109,6 +110,9 @@ class Nodes:
         self.timeout = timeout
         self._order = NodeOrder(len(self._nodes))
         self._threads = ProcessLocal(threading.local)
+        self._calls = ProcessLocal(CallQueue)
+        self._polls = ProcessLocal(CallQueue)
+        """The polls of waits have their own queue, since they would keep that of the other calls full."""
         if cert is None:
             cert, key = _setting("TLS_CERT"), _setting("TLS_KEY")
         self._tls_files = (ca or _setting("TLS_CA"), cert, key)
@@ -146,10 +150,11 @@ class Nodes:
         `parse`: reads a good response as it comes, once per attempt. Its result is the body of the answer.
 
         A table that has ended early is requested again, which is safe because only reads return tables.
+        A request that is neither long nor a stream waits for its turn, and its time counts from then.
         """
         request = self._request(path, body, query, headers)
 
-        def ask() -> Answer:
+        def send() -> Answer:
             return self.retry(
                 lambda node, seconds: self._send(node, method, *request, seconds, stream, parse),
                 timeout=timeout,
@@ -157,6 +162,12 @@ class Nodes:
                 patient=patient,
                 read=method == "GET",
             )
+
+        def ask() -> Answer:
+            if long or stream is not None:
+                return send()
+            is_hasty = timeout is not None and timeout < self.timeout
+            return (self._polls if patient else self._calls).get().run(send, timeout if is_hasty else None)
 
         return _read_whole(lambda: _checked(ask())) if stream is None and parse is None else ask()
 
@@ -191,6 +202,7 @@ class Nodes:
     ) -> T:
         deadline = unreachable = time.monotonic() + (self.timeout if timeout is None else timeout)
         reached, unsure, pause, tries = False, False, PAUSE_MIN, 0
+        may_have_arrived = False
         refusal: PolarisError | None = None
         # Each call has its own round, since other threads change the shared order.
         tried: set[int] = set()
@@ -207,6 +219,8 @@ class Nodes:
                     unreachable = min(unreachable, time.monotonic() + UNREACHABLE_TIMEOUT)
                 reached = reached or error.code != "UNREACHABLE"
                 unsure = unsure or error.unsure or error.code in UNSURE
+                is_sent = not isinstance(error.__cause__, (ConnectionRefusedError, socket.gaierror))
+                may_have_arrived = may_have_arrived or error.unsure or (error.code in UNSURE and is_sent)
                 # Each node counts for itself, so asking the next one would multiply the rate of the token.
                 if error.retry_after is None:
                     self._order.failed(place, is_lost=error.code in NO_ANSWER)
@@ -218,6 +232,7 @@ class Nodes:
                 if not error.retryable or time.monotonic() + wait >= (deadline if reached or tries < len(self._nodes) else unreachable):
                     last = _last_error(error, refusal, read)
                     last.unsure = unsure
+                    last._may_have_arrived = may_have_arrived
                     raise last
                 if error.code not in NO_ANSWER:
                     refusal = error
