@@ -116,7 +116,9 @@ export const METADATA_BYTES_MAX = 64 * KIB;
 /** Jobs that are neither done, failed nor cancelled: 2 KB of memory each. */
 export const OPEN_JOBS_MAX = 100_000;
 /** Finished jobs that a namespace can be set to keep: 2 KB of memory each, and more with failed ranges. */
-export const FINISHED_JOBS_MAX = 10_000;
+export const FINISHED_JOBS_MAX = 50_000;
+/** The newest finished jobs of a namespace, which a low disk does not evict. */
+export const LOW_DISK_JOBS = 1_000;
 /** Days for which finished jobs can be kept: ten years. */
 export const FINISHED_DAYS_MAX = 3_650;
 /**

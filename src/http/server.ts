@@ -21,6 +21,7 @@ import { acceptCookie } from './access/cookie.ts';
 import { announceFirstToken } from './access/first-token.ts';
 import { OwnerGate } from './access/owner-gate.ts';
 import { TokenFinder } from './access/token-finder.ts';
+import { watchDisks } from './cluster/disk-eviction.ts';
 import { EventStreams } from './events/event-streams.ts';
 import { LiveState } from './live/live-state.ts';
 import type { NodeMetrics } from './metrics/node-metrics.ts';
@@ -119,6 +120,7 @@ export function createHttpServer(options: ServerContext): FastifyInstance {
   const { firstTokenHash = null } = context;
   if (firstTokenHash !== null) announceFirstToken(app, context, firstTokenHash);
   if (options.output !== undefined) sweepOutput(app, { ...context, output: options.output });
+  if (context.data?.disk !== undefined) watchDisks(app, context);
   const finder = new TokenFinder(context, firstTokenHash);
   const guard = new AccessGuard(context, finder);
   guardRequests(app, guard);

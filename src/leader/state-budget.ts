@@ -5,7 +5,7 @@
  * a snapshot would have. Above the budget it takes these steps in order, for a few jobs per log entry:
  *
  * 1. It shortens error texts, in finished jobs first.
- * 2. It evicts the largest finished jobs.
+ * 2. It evicts the largest finished jobs, and needed ones last (state/registries/job-retention.ts).
  * 3. It marks the state as full, which refuses new jobs.
  * 4. If the state still grows, it pauses the open jobs that have more than an equal share.
  *
@@ -20,7 +20,7 @@ import { SHRUNK_JOBS_MAX } from '../state/commands/cluster.ts';
 import type { CommandOf } from '../state/commands/table.ts';
 import { REASON_LENGTH_KEPT } from '../state/job/job-lifecycle.ts';
 import type { JobView, StateSize } from '../state/model/views.ts';
-import { isNeeded } from '../state/registries/job-retention.ts';
+import { isNeeded, NEEDED_SHARE } from '../state/registries/job-retention.ts';
 
 /** Shrinking begins at this share of the limit, which leaves room for what arrives between two measurements. */
 const START_SHARE = 7 / 8;
@@ -135,7 +135,9 @@ export class StateBudget {
   #eviction(jobs: readonly SizedJob[], excess: number): Shrinking | null {
     const finished = jobs.filter(isFinished);
     const spare = finished.reduce((sum, { bytes }) => sum + bytes, 0) - FINISHED_SHARE * this.#bytesMax;
-    finished.sort((one, other) => Number(isNeeded(one.job)) - Number(isNeeded(other.job)) || other.bytes - one.bytes);
+    const needed = finished.filter(({ job }) => isNeeded(job, this.#options.table.protocol));
+    const last = new Set(needed.slice(-Math.ceil(NEEDED_SHARE * finished.length)));
+    finished.sort((one, other) => Number(last.has(one)) - Number(last.has(other)) || other.bytes - one.bytes);
     const step = firstJobs(finished, Math.min(excess, spare));
     return step.length === 0 ? null : { action: 'evict', jobs: idsOf(step) };
   }

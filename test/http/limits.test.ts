@@ -56,7 +56,7 @@ test('a lower finishedJobs deletes the oldest records at once', async () => {
 test.each([
   [{}, 'the body has none of openJobs, finishedJobs, finishedDays'],
   [{ openJobs: 0 }, 'openJobs must be an integer from 1 to 100000'],
-  [{ finishedJobs: 10_001 }, 'finishedJobs must be an integer from 1 to 10000'],
+  [{ finishedJobs: 50_001 }, 'finishedJobs must be an integer from 1 to 50000'],
   [{ finishedDays: '90' }, 'finishedDays must be an integer from 1 to 3650'],
   [{ jobs: 5 }, 'jobs'],
 ])('%j is refused with the reason', async (payload, reason) => {

@@ -13,6 +13,8 @@ const WRONG_RESULT = 'A job is done with a wrong result.';
 
 // biome-ignore format: one rule per line
 const RULES: readonly Rule[] = [
+  ['a failed job is evicted in its turn', 'Its repair must repeat every effect.', 'src/state/registries/job-retention.ts', ' && canBeRetried(job)', ' && false', test('test/state/retention.test.ts', 'is evicted if newer ones take half of the limit, on all replicas')],
+  ['queued calls outlast an outage', 'Thousands of calls fail one group after the other.', 'src/client/transport/call-queue.ts', 'this.#rejectAll(thrown);', 'void thrown;', test('test/client/call-queue.test.ts', 'if no node answers, the queued submits fail together, and only the sent ones may have created a job')],
   ['a full state takes new jobs', 'The state outgrows its snapshot.', 'src/state/registries/job-registry.ts', 'this.isFull ? FULL : ', '', test(BUDGET, 'a state that is full of open jobs refuses a new one, until one of them ends')],
   ['jobs are evicted before errors are shortened', 'Results are lost without need.', 'src/leader/state-budget.ts', 'this.#shortening(jobs, excess) ?? this.#eviction(jobs, excess)', 'this.#eviction(jobs, excess) ?? this.#shortening(jobs, excess)', test(BUDGET, 'errors are shortened before anything is evicted, those of the oldest finished job first')],
   ['a replacement has the member id of its predecessor', 'Its empty log elects a leader that lacks committed entries.', 'src/node/core/membership/member-id.ts', "instanceId: InstanceId): NodeId {", 'instanceId: InstanceId): NodeId {\n  if (instanceId) return id;', test('test/sim/replacement.test.ts', 'a voter that has missed the replacement does not count its vote for the former member')],

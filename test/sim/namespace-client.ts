@@ -6,7 +6,7 @@
  * force. In some seeds a third namespace finishes more jobs than are kept: a job is evicted only while its namespace
  * has more than its share, and none has more after a submit.
  *
- * Invariant: after `stop`, once it is not busy, there are no quotas, and the limits are the default ones.
+ * Invariant: after `stop`, once it is not busy, there are no quotas, and the limits are those of a new cluster, which every version can store.
  */
 
 import { must } from '../../src/base/assert.ts';
@@ -16,7 +16,7 @@ import type { JobId } from '../../src/base/types.ts';
 import { NamespaceApi } from '../../src/protocol/interfaces/namespace-api.ts';
 import type { Done, NodeApi, Result } from '../../src/protocol/interfaces/node-api.ts';
 import { isFinished } from '../../src/state/job/job-lifecycle.ts';
-import { DEFAULT_LIMITS } from '../../src/state/model/cluster-limits.ts';
+import { FOUNDING_LIMITS } from '../../src/state/model/cluster-limits.ts';
 import type { StateEvent } from '../../src/state/model/events.ts';
 import type { StateView } from '../../src/state/model/views.ts';
 import { partsOf } from '../../src/state/namespaces/namespace.ts';
@@ -51,7 +51,7 @@ export class NamespaceClient {
   #pending = 0;
   #hasFlooded = false;
   /** An entry that raises the limit first evicts what exceeds the former one. */
-  #keptBefore = DEFAULT_LIMITS.finishedJobs;
+  #keptBefore = FOUNDING_LIMITS.finishedJobs;
   /** The namespaces of the finished jobs that have a record. */
   readonly #finished = new Map<JobId, string>();
   readonly #namespaces = new Map<JobId, string>();
@@ -117,7 +117,7 @@ export class NamespaceClient {
     this.#hasFlooded = true;
     this.#pending++;
     const submit = (left: number): void => {
-      if (left === 0) return this.#keep(DEFAULT_LIMITS.finishedJobs, () => this.#pending--);
+      if (left === 0) return this.#keep(FOUNDING_LIMITS.finishedJobs, () => this.#pending--);
       const { spec, model } = drawSmallJob(prng);
       world.models.set(spec.id, model);
       client.submit({ ...spec, end: spec.start, namespace: 'team-b' });

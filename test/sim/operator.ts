@@ -6,7 +6,7 @@
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import { DEFAULT_LIMITS } from '../../src/state/model/cluster-limits.ts';
+import { FOUNDING_LIMITS } from '../../src/state/model/cluster-limits.ts';
 import type { Client } from './clients.ts';
 import type { SeedPlan } from './plan.ts';
 import type { SchedulePlan } from './workload.ts';
@@ -77,7 +77,7 @@ export class Operator {
       this.#persist((done) => client.dropSchedule(schedule.key, done), ['NOT_FOUND']);
     }
     for (const id of this.#drained) this.#undrain(id);
-    this.#persist((done) => client.setLimits(DEFAULT_LIMITS, done), ['NOT_UNDERSTOOD']);
+    this.#persist((done) => client.setLimits(FOUNDING_LIMITS, done), ['NOT_UNDERSTOOD']);
   }
 
   #arm(meanMs: number, act: () => void): void {

@@ -426,6 +426,11 @@ export function lateRepetition(seed: number): string | null {
   const { table } = world.auditor;
   scenario.untilLeader();
   scenario.until('the version is in effect', () => table.protocol === PROTOCOL);
+  client.call<unknown>(
+    (node, done) => node.api.change({ kind: 'set-limits', changes: { finishedJobs: FINISHED_JOBS } }, done),
+    () => {},
+  );
+  scenario.until('the limit is set', () => table.limits.finishedJobs === FINISHED_JOBS);
   const submitEmpty = (): JobSpec => {
     const { spec, model } = drawSmallJob(world.prng);
     const empty = { ...spec, end: spec.start };

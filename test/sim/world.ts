@@ -52,6 +52,7 @@ import { OutputChecker } from './output-checker.ts';
 import { Host, Process, type TurnKind } from './process.ts';
 import { RaftChecker } from './raft-checker.ts';
 import { RegisterHistories } from './register-history.ts';
+import { checkRetention } from './retention.ts';
 import { Scheduler } from './scheduler.ts';
 import type { Sickness } from './sickness.ts';
 import { SimSinks } from './sinks.ts';
@@ -270,6 +271,7 @@ export class World {
     checkDoubts(this.auditor, this.trace);
     checkEarlyEnds(this.auditor, this.trace, this.masterStates);
     checkGivenUpPoints(this.auditor, this.trace);
+    checkRetention(this.auditor);
     this.starts = new SimStarts(this.auditor, this.trace, createPrng(options.seed ^ 0x57a7));
     this.sinks = new SimSinks({
       ...{ auditor: this.auditor, scheduler: this.scheduler, trace: this.trace },

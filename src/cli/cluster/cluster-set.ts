@@ -22,7 +22,7 @@ export const clusterSet: CliCommand = {
   describe: 'Show or change how many jobs the cluster accepts and retains: openJobs, finishedJobs, finishedDays',
   operands: { change: listArgument('key=value') },
   options: ANSWER_OPTIONS,
-  examples: [['$0 cluster set finishedJobs=5000 finishedDays=90', 'keep the records of more finished jobs']],
+  examples: [['$0 cluster set finishedJobs=50000 finishedDays=90', 'keep the records of more finished jobs']],
   async run(io, args) {
     const changes = parseAssignments(listOf(args, 'change'), 'change');
     const client = await clientOf(io, args);

@@ -9,6 +9,7 @@ import { isRunner } from '../../base/ids/runner-id.ts';
 import { reserveBytes, roomBytes } from '../../base/system/disk-space.ts';
 import type { Address, NodeId } from '../../base/types.ts';
 import type { DiskJson } from '../../protocol/api/cluster.ts';
+import type { WorkerView } from '../../state/model/views.ts';
 import type { HttpContext } from '../request/context.ts';
 import { readTable } from '../request/node-calls.ts';
 import { askPeer } from '../request/peers.ts';
@@ -32,6 +33,8 @@ const reportSchema = spaceSchema.extend({ refusesJobs: z.boolean().optional(), b
 
 /** What a node says of its own disks. */
 type DiskReport = z.infer<typeof reportSchema>;
+
+type Place = readonly [NodeId, Address];
 
 export const DISK_ROUTES: readonly Route<HttpContext>[] = [
   checkedRoute('GET /v1/cluster/disks', {
@@ -58,10 +61,21 @@ export function recentDisks(context: HttpContext): Promise<readonly DiskJson[]> 
   return kept.last.disks;
 }
 
+/** Returns the disks of the members, which hold the log and the blobs. Other nodes have only caches. */
+export function memberDisks(context: HttpContext): Promise<readonly DiskJson[]> {
+  return disksOf(context, otherNodes(context, []));
+}
+
 async function collectDisks(context: HttpContext): Promise<readonly DiskJson[]> {
-  const { api, data } = context;
-  if (data?.disk === undefined) return [];
-  const others = (await otherNodes(context)).map(async ([id, address]) => {
+  if (context.data?.disk === undefined) return [];
+  // A node without a state knows only the members.
+  const workers = await readTable(context.api, 'local', (table) => [...table.workers()]).catch(() => []);
+  return disksOf(context, otherNodes(context, workers));
+}
+
+async function disksOf(context: HttpContext, otherPlaces: readonly Place[]): Promise<readonly DiskJson[]> {
+  const { api } = context;
+  const others = otherPlaces.map(async ([id, address]) => {
     const answer = await askPeer(context, { id, address }, OWN_DISK, { timeoutMs: ANSWER_MS_MAX }).catch(() => null);
     return diskOf(id, reportSchema.safeParse(answer).data ?? null);
   });
@@ -69,9 +83,7 @@ async function collectDisks(context: HttpContext): Promise<readonly DiskJson[]> 
   return disks.sort((one, other) => (one.node < other.node ? -1 : 1));
 }
 
-async function otherNodes({ api }: HttpContext): Promise<readonly (readonly [NodeId, Address])[]> {
-  // A node without a state knows only the members.
-  const workers = await readTable(api, 'local', (table) => [...table.workers()]).catch(() => []);
+function otherNodes({ api }: HttpContext, workers: readonly WorkerView[]): readonly Place[] {
   const { members } = api.status();
   const places = new Map([...members, ...workers].map(({ id, address }) => [id, address]));
   for (const { id, unreachableSince } of members) if (unreachableSince !== undefined) places.delete(id);

@@ -6,6 +6,7 @@ import { ERROR_TEXT_MAX, NAMESPACES_MAX } from '../../base/limits.ts';
 import { tokenId } from '../access/token.ts';
 import { protocolTooNew } from '../codec/log-shapes.ts';
 import type { CLUSTER_COMMANDS } from '../commands/cluster.ts';
+import { DEFAULT_LIMITS, FOUNDING_LIMITS } from '../model/cluster-limits.ts';
 import { NOTHING, OK, refused } from '../model/outcomes.ts';
 import { REASONS } from '../model/reasons.ts';
 import { pauseFor } from '../transitions/tolerance.ts';
@@ -18,6 +19,12 @@ export const CLUSTER_HANDLERS: Handlers<typeof CLUSTER_COMMANDS> = {
     if (protocol <= state.protocol) return NOTHING;
     if (!supports(state.protocol, 'declaredTypes') && supports(protocol, 'declaredTypes')) {
       for (const worker of state.workers.inOrder()) state.types.offered(worker.view, protocol);
+    }
+    const { limits } = state.jobs;
+    // The state does not record who has set a limit, so any value but the former default counts as an operator's.
+    const hasFormerDefault = limits.finishedJobs === FOUNDING_LIMITS.finishedJobs;
+    if (hasFormerDefault && !supports(state.protocol, 'manyFinishedJobs') && supports(protocol, 'manyFinishedJobs')) {
+      state.jobs.setLimits({ ...limits, finishedJobs: DEFAULT_LIMITS.finishedJobs });
     }
     state.protocol = protocol;
     state.jobs.setProtocol(protocol);

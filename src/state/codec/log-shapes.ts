@@ -749,9 +749,16 @@ export const requester: Fields<Requester> = {
 
 // ---- Limits ---------------------------------------------------------------------------------------------------------
 
+/** A node of version 13 cannot decode more than 10,000. A larger value is incomplete there, and so is refused. */
+const finishedJobs: Shape<number> = {
+  ...integer(1, LIMITS_MAX.finishedJobs),
+  newest: 14,
+  encode: (count, version) => (version < 14 ? Math.min(count, 10_000) : count),
+};
+
 export const limits: Fields<ClusterLimits> = {
   openJobs: integer(1, LIMITS_MAX.openJobs),
-  finishedJobs: integer(1, LIMITS_MAX.finishedJobs),
+  finishedJobs,
   finishedDays: integer(1, LIMITS_MAX.finishedDays),
 };
 

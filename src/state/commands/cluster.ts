@@ -26,9 +26,9 @@ export const CLUSTER_COMMANDS = {
   'correct-clock': command({ number: 28, since: 2, fields: { at, byMs: movedMs } }),
   /**
    * Keeps the state within its size budget. Depending on `action`, it truncates the errors of these jobs to `length`
-   * characters, evicts or pauses them, or starts or stops refusing new jobs.
+   * characters, evicts or pauses them, or starts or stops refusing new jobs. A low disk evicts jobs with it too.
    */
-  'shrink-state': command({
+  'shrink-state': clientCommand({
     number: 97,
     since: 10,
     fields: {
@@ -37,6 +37,8 @@ export const CLUSTER_COMMANDS = {
       jobs: list(id, SHRUNK_JOBS_MAX),
       length: optional(integer(1, ERROR_TEXT_MAX)),
     },
+    scope: 'cluster',
+    audit: null,
   }),
   /** Adds an audit record for a change that has no command of its own. */
   'record-change': command({

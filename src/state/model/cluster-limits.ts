@@ -12,7 +12,10 @@ export interface ClusterLimits {
   readonly finishedDays: number;
 }
 
-export const DEFAULT_LIMITS: ClusterLimits = { openJobs: OPEN_JOBS_MAX, finishedJobs: 1_000, finishedDays: 30 };
+export const DEFAULT_LIMITS: ClusterLimits = { openJobs: OPEN_JOBS_MAX, finishedJobs: 20_000, finishedDays: 30 };
+
+/** The defaults before the replay rule `manyFinishedJobs`. Every cluster is founded with them. */
+export const FOUNDING_LIMITS: ClusterLimits = { ...DEFAULT_LIMITS, finishedJobs: 1_000 };
 
 /** The largest allowed value of each limit. The smallest is always 1. */
 export const LIMITS_MAX: ClusterLimits = {

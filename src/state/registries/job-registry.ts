@@ -19,7 +19,7 @@ import type { Job } from '../job/job.ts';
 import { isFinished } from '../job/job-lifecycle.ts';
 import type { Annotations } from '../model/annotations.ts';
 import { BROADCAST_ENTRY_BYTES } from '../model/broadcast-tables.ts';
-import { type ClusterLimits, DEFAULT_LIMITS } from '../model/cluster-limits.ts';
+import { type ClusterLimits, FOUNDING_LIMITS } from '../model/cluster-limits.ts';
 import type { Emit } from '../model/events.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import { utf8Length } from '../model/text.ts';
@@ -73,7 +73,7 @@ export class JobRegistry {
   /** True if the state exceeds its size budget and nothing can be freed (leader/state-budget.ts). */
   isFull = false;
   #protocol = FORMAT_MIN;
-  #limits = DEFAULT_LIMITS;
+  #limits = FOUNDING_LIMITS;
   #retention = this.#countAll();
 
   get limits(): ClusterLimits {
@@ -131,14 +131,15 @@ export class JobRegistry {
   }
 
   /**
-   * Asserts that the running count of outputs is right. The check is skipped if there are too many jobs to do it
-   * quickly.
+   * Asserts that the running count of outputs and the order of eviction are right. The check is skipped if there are
+   * too many jobs to do it quickly.
    */
   check(): void {
     if (this.#byId.size > CHECKED_JOBS_MAX) return;
     let outputs = 0;
     for (const job of this.#byId.values()) outputs += job.outputCount;
     assert(outputs === this.outputCount, 'the number of outputs matches the jobs');
+    this.#retention.check();
   }
 
   /** Adjusts the running count of outputs. `difference` is negative if outputs were folded or merged. */
@@ -163,11 +164,13 @@ export class JobRegistry {
   /** Invalidates the cached encoding of a job. Call it before modifying a job that did not come from `change`. */
   changing(job: Job): Job {
     this.#encoded.changed(job.place);
+    this.#retention.changing(job);
     return job;
   }
 
-  /** Encodes some changed jobs after each command, so that the next snapshot takes less time. */
-  prepareSnapshot(): void {
+  /** Call it after each command. It also encodes some changed jobs, so that the next snapshot takes less time. */
+  applied(): void {
+    this.#retention.applied();
     this.#encoded.prepare(this.#order);
   }
 
@@ -215,15 +218,10 @@ export class JobRegistry {
 
   /** Returns the indexes of the finished jobs among all jobs, in the order in which they finished. */
   finishedPlaces(): number[] {
-    const places = [...this.#finished.keys()].map((id) => this.registered(id).place);
-    const sorted = [...places].sort((left, right) => left - right);
-    const indexes = new Map<number, number>();
+    const indexes = new Uint32Array(this.#order.length);
     let index = 0;
-    for (let place = 0; indexes.size < sorted.length; place++) {
-      if (place === sorted[indexes.size]) indexes.set(place, index);
-      if (this.#order[place] !== null) index++;
-    }
-    return places.map((place) => must(indexes.get(place), 'a finished job is registered'));
+    for (const { place } of this.#byId.values()) indexes[place] = index++;
+    return Array.from(this.#finished.keys(), (id) => indexes[this.registered(id).place]!);
   }
 
   /** Returns, for each finished job, the sum of the clock corrections since it finished. */
@@ -333,8 +331,8 @@ export class JobRegistry {
 
   /** Evicts finished jobs until age, number, metadata and outputs are within their limits. */
   evict(at: number, emit: Emit): void {
-    for (const [id, movedMs] of this.#finished) {
-      const job = this.registered(id);
+    for (const job of this.#retention.expiring()) {
+      const movedMs = must(this.#finished.get(job.spec.id), 'only finished jobs expire');
       const ageMs = at - must(job.finishedAt, 'a finished job has a time') - movedMs;
       if (ageMs <= this.#limits.finishedDays * DAY_MS) break;
       if (!job.spec.named?.isNewest) this.#drop(job, emit);

@@ -11,17 +11,20 @@
  * All of this is derived from the jobs and the order in which they finished, so snapshots do not store it.
  */
 
-import { must } from '../../base/assert.ts';
+import { assert, must } from '../../base/assert.ts';
 import { EvictingPool, Pool, totalOf } from '../../base/collections/pool.ts';
 import { EXCESS_OUTPUTS_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { FINISHED_FAILURE_BYTES_MAX } from '../job/failed-ranges.ts';
 import type { Job } from '../job/job.ts';
+import { isEndedByMaster } from '../model/early-end.ts';
+import type { JobView } from '../model/views.ts';
 import { accountOf } from '../namespaces/namespace.ts';
 import { supports } from '../upgrade/replay-rules.ts';
+import { FinishedJobs, RankedJobs } from './finished-jobs.ts';
 import { PackableJobs } from './packable-jobs.ts';
 
 /** At most this share of a namespace's finished jobs is protected as needed, so that room is left for the others. */
-const NEEDED_SHARE = 0.5;
+export const NEEDED_SHARE = 0.5;
 
 /**
  * A namespace keeps finished jobs up to this share of the metadata limit, even if other namespaces shrink its share.
@@ -48,11 +51,13 @@ export class JobRetention {
    */
   readonly #failureBytes = new EvictingPool(FINISHED_FAILURE_BYTES_MAX);
   readonly #failureBytesOf = new Map<Job, number>();
-  /**
-   * The finished jobs of each namespace, oldest first. Each value is the job's rank in the finishing order of all
-   * namespaces.
-   */
-  readonly #finished = new Map<string, Map<Job, number>>();
+  readonly #finished = new Map<string, FinishedJobs>();
+  /** The rank of each finished job (finished-jobs.ts). */
+  readonly #ranks = new Map<Job, number>();
+  /** The finished jobs of all namespaces that can expire by age. */
+  readonly #expiring = new RankedJobs();
+  /** The finished jobs that the current command may change, and with them their position in the orders. */
+  readonly #changing = new Set<Job>();
   #finishedCount = 0;
 
   constructor(protocol: number, recordsMax: number, specBytesMax: number) {
@@ -86,7 +91,7 @@ export class JobRetention {
   countBytes(job: Job, difference: number): void {
     const account = this.#accountOf(job);
     this.#specBytes.add(account, difference);
-    if (this.#finished.get(account)?.has(job) !== true) this.#openSpecBytes.add(account, difference);
+    if (!this.#ranks.has(job)) this.#openSpecBytes.add(account, difference);
   }
 
   countOutputs(job: Job, difference: number): void {
@@ -98,8 +103,11 @@ export class JobRetention {
   /** Counts a job as finished. `bytes` is the total that `countBytes` has counted for it. */
   finish(job: Job, bytes: number): void {
     const account = this.#accountOf(job);
-    const jobs = this.#finished.get(account) ?? new Map<Job, number>();
-    this.#finished.set(account, jobs.set(job, this.#finishedCount++));
+    const jobs = this.#finished.get(account) ?? new FinishedJobs();
+    this.#finished.set(account, jobs);
+    this.#ranks.set(job, this.#finishedCount++);
+    this.#sortIn(job);
+    this.#changing.add(job);
     this.#records.add(account, 1);
     const { failureBytes } = job;
     if (failureBytes > 0) this.#failureBytesOf.set(job, failureBytes);
@@ -112,7 +120,11 @@ export class JobRetention {
   reopen(job: Job, bytes: number): void {
     const account = this.#accountOf(job);
     const jobs = must(this.#finished.get(account), 'a finished job is retained');
-    jobs.delete(job);
+    const rank = must(this.#ranks.get(job), 'a finished job has a rank');
+    jobs.delete(rank);
+    this.#expiring.delete(rank);
+    this.#ranks.delete(job);
+    this.#changing.delete(job);
     if (jobs.size === 0) this.#finished.delete(account);
     this.#records.add(account, -1);
     this.#failureBytes.add(account, -(this.#failureBytesOf.get(job) ?? 0));
@@ -128,8 +140,49 @@ export class JobRetention {
     this.countOutputs(job, -job.outputCount);
   }
 
+  /** Call it before a job is modified. */
+  changing(job: Job): void {
+    if (this.#ranks.has(job)) this.#changing.add(job);
+  }
+
+  /** Call it after each command. */
+  applied(): void {
+    if (this.#changing.size === 0) return;
+    this.#sortChanged();
+    this.#changing.clear();
+  }
+
+  /** Asserts that no change of a finished job was missed. */
+  check(): void {
+    for (const [job, rank] of this.#ranks) {
+      const isListed = this.#finished.get(this.#accountOf(job))?.isNeeded(rank);
+      assert(isListed === isNeeded(job, this.#protocol), 'exactly the needed jobs are evicted last');
+    }
+  }
+
+  /** Yields the jobs that can expire by age, oldest first. The caller may evict the job that it has just got. */
+  expiring(): Iterable<Job> {
+    this.#sortChanged();
+    return this.#expiring.values();
+  }
+
+  /** The set is kept until the command ends, because a handler may go on to change a job after an eviction. */
+  #sortChanged(): void {
+    for (const job of this.#changing) this.#sortIn(job);
+  }
+
+  #sortIn(job: Job): void {
+    const rank = must(this.#ranks.get(job), 'a finished job has a rank');
+    const jobs = must(this.#finished.get(this.#accountOf(job)), 'a finished job is retained');
+    jobs.set(rank, job, isNeeded(job, this.#protocol));
+    // The newest job of a named run never expires. Before this rule, the search for expired jobs could still end at it.
+    if (job.spec.named?.isNewest && supports(this.#protocol, 'manyFinishedJobs')) this.#expiring.delete(rank);
+    else this.#expiring.add(rank, job);
+  }
+
   /** Evicts jobs until every namespace is within its shares or has nothing left to evict. `drop` must call `remove`. */
   evict(drop: (job: Job) => void): void {
+    this.#sortChanged();
     this.#evictFrom(this.#records, drop, anyJob);
     this.#evictFrom(this.#specBytes, drop, anyJob, (account) => this.#isAtFloor(account));
     this.#evictForOutputs(drop);
@@ -181,31 +234,16 @@ export class JobRetention {
     for (let job = next(); job !== undefined; job = next()) drop(job);
   }
 
-  /**
-   * Yields a namespace's finished jobs, oldest first, but needed jobs last (up to NEEDED_SHARE). The caller must evict
-   * each job before it takes the next.
-   */
-  *#inEvictionOrder(account: string, helps: (job: Job) => boolean): Generator<Job, undefined> {
+  #inEvictionOrder(account: string, helps: (job: Job) => boolean): Iterator<Job, undefined> {
     const jobs = must(this.#finished.get(account), 'a namespace that can lose a job has one');
-    // Usually the oldest job can be evicted, so try that before building a list of all jobs.
-    for (const job of jobs.keys()) {
-      if (isNeeded(job)) break;
-      if (helps(job)) yield job;
-    }
-    const rest = [...jobs.keys()];
-    let surplus = rest.filter(isNeeded).length - NEEDED_SHARE * this.#records.shareOf(account);
-    const first: Job[] = [];
-    const last: Job[] = [];
-    for (const job of rest) {
-      if (isNeeded(job) && surplus <= 0) last.push(job);
-      else first.push(job);
-      if (isNeeded(job)) surplus--;
-    }
-    yield* [...first, ...last].filter(helps);
+    return jobs.inEvictionOrder(helps, () => {
+      const share = this.#records.shareOf(account);
+      // If another resource allows fewer jobs than the share, needed ones could take all of it and displace new results.
+      return NEEDED_SHARE * (supports(this.#protocol, 'manyFinishedJobs') ? Math.min(share, jobs.size) : share);
+    });
   }
 
-  #setOldest(account: string, jobs: ReadonlyMap<Job, number>): void {
-    const [oldest = null] = jobs.values();
+  #setOldest(account: string, { oldestRank: oldest }: FinishedJobs): void {
     for (const pool of [this.#records, this.#specBytes, this.#outputs, this.#failureBytes])
       pool.setOldest(account, oldest);
   }
@@ -223,7 +261,14 @@ function hasOutputs({ outputCount }: Job): boolean {
   return outputCount > 0;
 }
 
-/** A job with undelivered notices, or the newest job of a named run, is evicted last. */
-export function isNeeded({ untold, spec }: Pick<Job, 'untold' | 'spec'>): boolean {
-  return untold.length > 0 || spec.named?.isNewest === true;
+/** A job with undelivered notices, the newest job of a named run, and a job that can be retried are evicted last. */
+export function isNeeded(job: JobView, protocol: number): boolean {
+  if (job.untold.length > 0 || job.spec.named?.isNewest === true) return true;
+  return supports(protocol, 'manyFinishedJobs') && canBeRetried(job);
+}
+
+/** Without the record of such a job, its missing points could run only together with all others. */
+function canBeRetried(job: JobView): boolean {
+  if (job.state === 'cancelled' || job.spec.continuedBy !== undefined || isEndedByMaster(job)) return false;
+  return job.firstFailed !== undefined || job.uncertainPoints > 0;
 }

@@ -110,7 +110,7 @@ import { type Acknowledgement, TROUBLES_MAX } from '../model/acknowledgement.ts'
 import { NO_ANNOTATIONS } from '../model/annotations.ts';
 import { AVOIDED_WORKERS_MAX, type AvoidedWorker, NO_WORKERS } from '../model/avoided-workers.ts';
 import type { Condemned } from '../model/blob-references.ts';
-import { type ClusterLimits, DEFAULT_LIMITS } from '../model/cluster-limits.ts';
+import { type ClusterLimits, FOUNDING_LIMITS } from '../model/cluster-limits.ts';
 import type { Dataset } from '../model/dataset-registry.ts';
 import { DOUBT_KINDS, NO_DOUBTS } from '../model/doubts.ts';
 import type { Controls, Output, OutputSchema, RunEnd, ScheduleSpec, StageCheckpoint } from '../model/job-types.ts';
@@ -441,7 +441,7 @@ const table: Shape<StateImage> = struct<StateImage>({
   tokens: since(2, list(storedToken, TOKENS_MAX), []),
   audit: since(2, binary, new Uint8Array(0)),
   quotas: since(2, list(struct<NamedQuotas>({ name: namespaceName, ...quotas }), NAMESPACES_MAX), []),
-  limits: since(2, struct<ClusterLimits>(limits), DEFAULT_LIMITS),
+  limits: since(2, struct<ClusterLimits>(limits), FOUNDING_LIMITS),
   streams: since(5, streams, { streams: [], producers: [] }),
   endedJobsApart: since(
     7,

@@ -153,7 +153,7 @@ export class State implements JobContext {
     const events = this.#events;
     this.#events = [];
     this.appliedIndex = index;
-    this.jobs.prepareSnapshot();
+    this.jobs.applied();
     return events;
   }
 

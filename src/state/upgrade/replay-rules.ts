@@ -87,6 +87,8 @@ export const REPLAY_RULES = {
   unverifiedEnds: 14,
   /** A job that is paused because its answers lack the paths of its `result` finishes only after a resume. */
   missingPaths: 14,
+  /** The default of `finishedJobs` is 20,000, and jobs that can be retried are evicted last. A low disk evicts jobs. */
+  manyFinishedJobs: 14,
 } as const;
 
 export type ReplayRule = keyof typeof REPLAY_RULES;

@@ -26,6 +26,7 @@ test('only commands of the whole cluster pass unchecked', () => {
   expect(unchecked).toEqual([
     'forget-type',
     'condemn',
+    'shrink-state',
     'put-token',
     'revoke-token',
     'put-namespace',
