@@ -16,7 +16,9 @@ const SLOTS = 4;
 const BACKFILL_POINTS = 20;
 
 const TYPES = {
-  square: 'export default (point) => ({ n: point * point });',
+  square: `export class Client {
+  async work(task) { for await (const point of task.points()) await task.emit({ n: point * point }); }
+}`,
   backfill: `import { existsSync } from 'node:fs';
 export class Client {
   async work(task) {

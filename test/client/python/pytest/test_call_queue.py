@@ -6,6 +6,7 @@ import asyncio
 import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from email.message import Message
 from types import SimpleNamespace
 
 import pytest
@@ -18,7 +19,7 @@ def scripted(monkeypatch, answer):
 
     def send(_nodes, _node, method, _target, data, _headers, seconds, *_rest):
         value = answer(method, data and json.loads(data), seconds)
-        return transport.Answer(SimpleNamespace(headers={}), json.dumps(value).encode())
+        return transport.Answer(SimpleNamespace(headers=Message()), json.dumps(value).encode())
 
     monkeypatch.setattr(transport.Nodes, "_send", send)
 
