@@ -45,6 +45,8 @@ for (const [name, source] of Object.entries(TYPES)) {
   writeFileSync(join(dir, 'types', name, 'index.js'), source);
 }
 const { cluster, url } = await startNodes(dir, SLOTS, { flags: ['--jobs', join(dir, 'types')] });
+// The nodes would outlive this process.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => cluster.stop().finally(() => process.exit(1)));
 
 async function printMemory(when: string): Promise<void> {
   const leader = await cluster.leader();
