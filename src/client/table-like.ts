@@ -15,7 +15,7 @@ export interface Columns {
   readonly [column: string]: readonly unknown[] | (ArrayBufferView & { readonly length: number });
 }
 
-/** An Arrow table, plain columns, or rows such as `[{ id: 1 }, { id: 2 }]`. A key that a row lacks is null. */
+/** An Arrow table, plain columns, or rows such as `[{ id: 1 }, { id: 2 }]`. */
 export type TableLike = Table | Columns | Iterable<object>;
 
 /** Detects a table by its methods, since the program may use another copy of apache-arrow with different classes. */
@@ -38,7 +38,7 @@ export function copyOfColumns(given: TableLike): Table | Columns {
   return Object.fromEntries(columns.map(([name, column]) => [name, deepCopy(column)]));
 }
 
-/** Copies each row before it takes the next one, since a generator may reuse its row. */
+/** Copies each row before it takes the next one, since a generator may reuse its row. A missing key leaves a hole. */
 function columnsOf(rows: Iterable<unknown>): Columns {
   const columns = new Map<string, unknown[]>();
   let count = 0;
@@ -46,7 +46,7 @@ function columnsOf(rows: Iterable<unknown>): Columns {
     for (const [name, value] of Object.entries(checkedRow(row, count))) {
       if (!columns.has(name) && columns.set(name, []).size > COLUMNS_MAX)
         throw new PolarisError('BAD_DATA', `the rows have more than ${COLUMNS_MAX} different keys`);
-      columns.get(name)![count] = deepCopy(value);
+      if (value !== undefined) columns.get(name)![count] = deepCopy(value);
     }
     count += 1;
   }

@@ -81,13 +81,13 @@ export async function storeTables(
 
 /** Returns a function that encodes the table as an Arrow IPC stream. @throws PolarisError BAD_DATA */
 async function streamOf(given: Table | Columns): Promise<() => AsyncIterable<Uint8Array>> {
-  const [{ tableOf }, { writeArrowStream }, { plainSchema }, { nullableIn, plainBatch }] = await Promise.all([
-    import('./plain-table.ts'),
+  const [{ tableWithKeys }, { writeArrowStream }, { plainSchema }, { nullableIn, plainBatch }] = await Promise.all([
+    import('./given-keys.ts'),
     import('../data/arrow/arrow-stream.ts'),
     import('../data/arrow/table-schema.ts'),
     import('../data/arrow/plain-columns.ts'),
   ]);
-  const table = tableOf(given);
+  const table = tableWithKeys(given);
   const schema = nullableIn(table.batches)(table.schema);
   async function* batches(): AsyncGenerator<RecordBatch> {
     // An empty batch of apache-arrow may lack its columns; the schema is written in any case.

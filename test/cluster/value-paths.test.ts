@@ -271,22 +271,25 @@ const SPARSE = [
   { id: 2, a: 5, o: { z: true } },
 ];
 
-test.each(['a file', 'several files', 'a mixed column'])(
+test.each(['a file', 'several files', 'a mixed column', 'stored rows'])(
   'code, programs and requests get the JSON of %s',
   async (kind) => {
     const { client } = cluster();
-    const rows = kind === 'a mixed column' ? [{ v: 5 }, { v: '5' }, { v: 'n/a' }, { v: null }, {}] : SPARSE;
+    const input = 'rows';
+    const rows = kind.startsWith('a mixed') ? [{ v: 5 }, { v: '5' }, { v: 'n/a' }, { v: null }, {}] : SPARSE;
     const lines = rows.map((row) => JSON.stringify(row));
     if (kind === 'several files') {
       const dir = project(Object.fromEntries(lines.map((line, at) => [`${at}.jsonl`, line])));
       const files = lines.map((_, at) => ({ path: join(dir, `${at}.jsonl`), format: 'jsonl' }) as const);
       const table = await bytesOf((await joinFiles(files, {}, null)).read());
       await client.datasets.put('rows', table, { contentType: MEDIA_TYPES.arrow });
+    } else if (kind === 'stored rows') {
+      await client.store('rows', rows);
     } else {
       const options = { contentType: MEDIA_TYPES.jsonl, asWritten: kind === 'a mixed column' };
       await client.datasets.put('rows', Buffer.from(lines.join('\n')), options);
     }
-    expect(show(await reported(await client.submit({ code: reportsRow(), input: 'rows' })))).toBe(show(rows));
+    expect(show(await reported(await client.submit({ code: reportsRow(), input })))).toBe(show(rows));
 
     const bodies: string[] = [];
     const service = createServer(async (request, response) => {
@@ -297,18 +300,29 @@ test.each(['a file', 'several files', 'a mixed column'])(
     await once(service, 'listening');
     const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}/`;
     const metadata = { url, body: '{rows}', chunk: 2, headers: { 'Content-Type': 'application/x-ndjson' } };
-    const sent = await client.submit({ name: 'http', input: 'rows', metadata });
+    const sent = await client.submit({ name: 'http', input, metadata });
     const { state, reason } = await client.wait(sent.id);
     expect(state, reason ?? '').toBe('done');
     expect(bodies.join('').trim().split('\n').sort()).toEqual(lines.toSorted());
 
-    const { id } = await client.submit({ name: 'exec', input: 'rows', metadata: { command: ['cat'], stdin: 'jsonl' } });
+    const { id } = await client.submit({ name: 'exec', input, metadata: { command: ['cat'], stdin: 'jsonl' } });
     await client.wait(id);
     const printed: string[] = [];
     for await (const { text } of client.logs(id)) printed.push(text);
     expect(printed.sort()).toEqual(lines.toSorted());
   },
 );
+
+test('an undefined field of a stored row is missing, and a download has null for it', async () => {
+  const { client } = cluster();
+  const at = new Date(5);
+  await client.store('rows', [{ a: undefined, o: { at, x: undefined } }, { a: 2n, o: { x: [1, undefined] } }, {}]);
+  const got = await reported(await client.submit({ code: reportsRow(), input: 'rows' }));
+  expect(show(got)).toBe(show([{ o: { at } }, { a: 2, o: { x: [1, null] } }, {}]));
+  const table = await client.load('rows');
+  expect(table.schema.names).toEqual(['a', 'o']);
+  expect([...table.getChild('a')!]).toEqual([null, 2n, null]);
+});
 
 test.each([true, false])('a runner gets the rows of JSON with asWritten %s', async (asWritten) => {
   const { client, url, namespace } = cluster();
