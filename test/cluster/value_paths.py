@@ -55,6 +55,7 @@ expect_same(list(fields.values())[: len(ORDINARY)], ORDINARY)
 
 worker = Worker()
 worker.task("fields")(lambda point, task: {"got": repr(task.metadata)})
+worker.task("rows")(lambda point, task: {"got": repr(task.row)})
 running = threading.Thread(target=worker.run, daemon=True)
 running.start()
 offered = threading.Event()
@@ -62,6 +63,13 @@ while not any("fields" in one["jobTypes"] for one in polaris.request("GET", "/v1
     offered.wait(0.02)
 job = polaris.wait(polaris.submit("fields", 0, 1, metadata=fields)["id"])
 expect_same(polaris.result(job["id"], "rows")[0]["got"], repr(as_json(fields)))
+# A runner reads long rows as Arrow. The marks of the columns suffice for the first table only.
+for padding in ("", "x" * 2000):
+    for sparse in ([{"a": 1}, {}], [{"a": None, "o": {"x": 2.0, "l": [{"p": None}, {}]}}, {"o": {"y": 2**60}}, {"a": 5}]):
+        rows = [{"text": padding, **row} for row in sparse]
+        polaris.store("sparse", rows)
+        job = polaris.wait(polaris.submit("rows", input="sparse")["id"])
+        expect_same([row["got"] for row in polaris.result(job["id"], "rows")], list(map(repr, rows)))
 worker.stop()
 running.join()
 print("fields")

@@ -6,6 +6,7 @@ import { type Field, type RecordBatch, Utf8 } from 'apache-arrow';
 import { dataOf, mapColumns } from '../arrow/column-builder.ts';
 import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../arrow/column-values.ts';
+import type { BatchSource } from '../arrow/sources.ts';
 import { jsonField, optionalField } from '../text/as-written.ts';
 import { fieldWriter } from '../text/json-writer.ts';
 import { withoutExact } from './exact-rows.ts';
@@ -14,12 +15,21 @@ import { IN_COLUMN } from './tagged-json.ts';
 
 /** Replaces EXACT_COLUMN. Each column that it changes becomes JSON text, in which null is a missing key. */
 export function withGivenKeys(batch: RecordBatch): RecordBatch {
+  return withJsonColumns(batch, 'changed');
+}
+
+/** Like `withGivenKeys`, but all columns become JSON text, so that the batches of a table keep one schema. */
+export async function* eachWithGivenKeys(batches: BatchSource): BatchSource {
+  for await (const batch of batches) yield withJsonColumns(batch, 'all');
+}
+
+function withJsonColumns(batch: RecordBatch, which: 'changed' | 'all'): RecordBatch {
   const exactAt = exactReader(batch);
   if (exactAt === null) return batch;
   const rows = Array.from({ length: batch.numRows }, (_, at) => exactAt(at));
   return mapColumns(withoutExact(batch), ({ field, data }) => {
     const { name } = field;
-    if (rows.every((row) => row === null || row[name] === IN_COLUMN)) return { field, data };
+    if (which === 'changed' && rows.every((row) => row === null || row[name] === IN_COLUMN)) return { field, data };
     const [read, write] = [reader(data), givenWriter(field)];
     const texts = rows.map((row, at) =>
       row === null || Object.hasOwn(row, name) ? write(read(at), row?.[name]) : null,

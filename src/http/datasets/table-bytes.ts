@@ -30,6 +30,7 @@ import { readUpload, writeTable } from '../../data/conversion/large-tables.ts';
 import type { ConvertedTable } from '../../data/conversion/read-body.ts';
 import { type Format, formatFor, formatNamed, formatOf } from '../../data/formats.ts';
 import { eachWithoutExact, hasExactColumn, withExactColumnOf, withoutExactColumn } from '../../data/rows/exact-rows.ts';
+import { eachWithGivenKeys } from '../../data/rows/given-json.ts';
 import { asOrdinary, isInferred, widenedFor } from '../../data/rows/row-batches.ts';
 import { shownAs } from '../../data/rows/shown-columns.ts';
 import { reported } from '../../data/spool.ts';
@@ -79,6 +80,8 @@ interface TableParts {
   readonly known?: readonly Part[] | undefined;
   /** Send a heartbeat in each pause, if the format has one. */
   readonly beats?: boolean;
+  /** The rows are for job code, so in JSON each object has only the keys that it was given with. */
+  readonly isForCode?: boolean;
 }
 
 interface TakeOptions extends TableReading, Pick<Reading, 'asWritten' | 'suggestsDetect' | 'marksValues'> {
@@ -153,8 +156,11 @@ export function giveOut(
   accept: string | undefined,
 ): GivenOut {
   const { first, rest = [], beats = false } = wanted;
-  const { name, contentType, write } = writerFor(accept, beats, wanted);
-  const isExact = name === 'arrow' && shownFormatOf(accept) === SHOWN_AS_VALUES;
+  const { name, contentType, write: writeShown } = writerFor(accept, beats, wanted);
+  const shownFormat = name === 'arrow' ? shownFormatOf(accept) : name;
+  const givesKeys = wanted.isForCode === true && shownFormat === 'jsonl';
+  const isExact = givesKeys || shownFormat === SHOWN_AS_VALUES;
+  const write = (batches: BatchSource) => writeShown(givesKeys ? eachWithGivenKeys(batches) : batches);
   return {
     contentType,
     async open(lends = false) {
@@ -172,7 +178,7 @@ export function giveOut(
         const columns = isExact ? withExactColumnOf(shown, common) : shown;
         return write(fittedBatches(read, [[first], rest], columns, name === 'jsonl'));
       }
-      if (isWhole(wanted, file) && (isExact || !hasExactColumn(file.schema))) {
+      if (isWhole(wanted, file) && (shownFormat === SHOWN_AS_VALUES || !hasExactColumn(file.schema))) {
         if (name === 'arrow') return storedStream(blob, file, lends);
         if (name === 'arrow-file') return blob.read(undefined, lends);
       }

@@ -79,7 +79,7 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
         query.table !== undefined ? tableRows(lease, query.table, query) : PARTS[query.of ?? 'input'](lease, query);
       const [first, ...rest] = parts;
       const { giveOut } = await import('../datasets/table-bytes.ts');
-      const wish = { first, ...(rest.length > 0 && { rest }) };
+      const wish = { first, ...(rest.length > 0 && { rest }), isForCode: (query.of ?? 'input') === 'input' };
       const table = giveOut(context.data, wish, request.headers.accept);
       reply.header('polaris-rows', String(parts.reduce((rows, { from, to }) => rows + to - from, 0)));
       return sendTable(call, table, parts);
