@@ -89,15 +89,21 @@ const RULES = {
   json: (one: unknown) => converted(one, (part) => (part === 0 ? 0 : without(part, undefined))),
   bytes: (one: unknown) => converted(one, (part) => (part instanceof Uint8Array ? Buffer.from(part) : part)),
   table: (one: unknown) =>
-    converted(one, (part) => {
-      if (typeof part === 'bigint' && Number.isSafeInteger(Number(part))) return Number(part);
-      if (part instanceof Uint8Array) return Buffer.from(part);
-      if (part instanceof Float32Array) return Array.from(part);
-      if (part?.constructor !== Object) return part ?? null;
-      // The objects of a column share their keys.
-      return Object.fromEntries(Object.entries(without(part, null) as object).sort(([a], [b]) => (a < b ? -1 : 1)));
-    }),
+    converted(
+      converted(one, (part) => without(part, undefined)),
+      asCell,
+    ),
+  // The objects of a column share their keys.
+  stream: (one: unknown) => converted(one, (part) => without(asCell(part), null)),
 };
+
+function asCell(part: unknown): unknown {
+  if (typeof part === 'bigint' && Number.isSafeInteger(Number(part))) return Number(part);
+  if (part instanceof Uint8Array) return Buffer.from(part);
+  if (part instanceof Float32Array) return Array.from(part);
+  if (part?.constructor !== Object) return part ?? null;
+  return Object.fromEntries(Object.entries(part as object).sort(([a], [b]) => (a < b ? -1 : 1)));
+}
 
 function expectSame(rule: keyof typeof RULES, got: unknown, given: Named, path: string): void {
   const texts = (all: Named) => Object.keys(given).map((name) => `${name}: ${show(RULES[rule](all[name]))}`);
@@ -261,8 +267,8 @@ test('a stored table and a stream', async () => {
   await client.streams.seal('appended');
   expect(await client.store('none', [])).toMatchObject({ handle: { rows: 0 } });
   const code = reportsRow();
-  for (const input of ['values', 'appended'])
-    expectSame('table', (await reported(await client.submit({ code, input })))[0], row, input);
+  expectSame('table', (await reported(await client.submit({ code, input: 'values' })))[0], row, 'table');
+  expectSame('stream', (await reported(await client.submit({ code, input: 'appended' })))[0], row, 'stream');
 });
 
 const SPARSE = [
@@ -271,11 +277,11 @@ const SPARSE = [
   { id: 2, a: 5, o: { z: true } },
 ];
 
-test.each(['a file', 'several files', 'a mixed column', 'stored rows'])(
+test.each(['a file', 'several files', 'a mixed column', 'stored rows', 'a result', 'a mixed result'])(
   'code, programs and requests get the JSON of %s',
   async (kind) => {
     const { client } = cluster();
-    const input = 'rows';
+    let input = 'rows';
     const rows = kind.startsWith('a mixed') ? [{ v: 5 }, { v: '5' }, { v: 'n/a' }, { v: null }, {}] : SPARSE;
     const lines = rows.map((row) => JSON.stringify(row));
     if (kind === 'several files') {
@@ -283,6 +289,13 @@ test.each(['a file', 'several files', 'a mixed column', 'stored rows'])(
       const files = lines.map((_, at) => ({ path: join(dir, `${at}.jsonl`), format: 'jsonl' }) as const);
       const table = await bytesOf((await joinFiles(files, {}, null)).read());
       await client.datasets.put('rows', table, { contentType: MEDIA_TYPES.arrow });
+    } else if (kind.endsWith('result')) {
+      const code = jobType(`export class Source {
+        async work(task) {
+          for await (const point of task.points()) await task.emit(${JSON.stringify(rows)}[point]);
+        }
+      }`);
+      input = `${(await client.wait((await client.submit({ code, start: 0, end: rows.length })).id)).id}.result`;
     } else if (kind === 'stored rows') {
       await client.store('rows', rows);
     } else {
@@ -312,6 +325,28 @@ test.each(['a file', 'several files', 'a mixed column', 'stored rows'])(
     expect(printed.sort()).toEqual(lines.toSorted());
   },
 );
+
+test('a program gets a mixed result with a missing key as text, CSV and arguments', async () => {
+  const { client } = cluster();
+  const code = jobType(`export class Source {
+    async work(task) {
+      for await (const point of task.points()) await task.emit([{ v: 5 }, { v: 'n/a' }, { v: '6' }, {}][point]);
+    }
+  }`);
+  const input = `${(await client.wait((await client.submit({ code, start: 0, end: 4 })).id)).id}.result`;
+  const cases = [
+    { command: ['cat'], stdin: 'text' },
+    { command: ['tail', '-n', '+2'], stdin: 'csv' },
+    { command: ['echo', '{row.v}'], perPoint: true },
+  ];
+  for (const metadata of cases) {
+    const { id } = await client.submit({ name: 'exec', input, start: 0, end: 3, metadata: metadata as never });
+    await client.wait(id);
+    const printed: string[] = [];
+    for await (const { text } of client.logs(id)) printed.push(text);
+    expect(printed.sort(), metadata.command[0]).toEqual(['5', '6', 'n/a']);
+  }
+});
 
 test('an undefined field of a stored row is missing, and a download has null for it', async () => {
   const { client } = cluster();

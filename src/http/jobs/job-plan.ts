@@ -16,6 +16,7 @@ import type { FastifyRequest } from 'fastify';
 import { withoutNulls } from '../../base/collections/without-nulls.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/failures/expected-errors.ts';
+import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
 import { plannedRowsName } from '../../protocol/api/input-files.ts';
 import { isFunction } from '../../state/model/job-code.ts';
@@ -31,6 +32,7 @@ import { atLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import type { CheckedJob, CheckedSubmission, JobPlan } from '../request/request-schema.ts';
 import type { ReadContext } from '../request/state-reads.ts';
+import { rulesOf } from './bundled/bundled-rules.ts';
 import { newEdition } from './job-edition.ts';
 import { countForMaster, findForMaster, findRows, type StreamRows } from './named-rows.ts';
 import { checkTyped } from './type-check.ts';
@@ -132,7 +134,9 @@ export async function resolvePoints(
   const { input, from, range, planned } = job;
   const { name, code } = job.spec;
   const type = typeOfJob(context.api, job);
-  const keepsMixedLists = isFunction(code) || readsPlainInput(type, before ?? newEdition(context.api, job.spec, type));
+  const isExact = rulesOf(type).readsExactRows === true && context.api.refusalBefore(SINCE.markedValues) === null;
+  const keepsMixedLists =
+    isExact || isFunction(code) || readsPlainInput(type, before ?? newEdition(context.api, job.spec, type));
   if (input !== null) {
     if (before !== undefined && before.input !== null && before.inputName === input) {
       return { ...(range ?? { start: before.start, end: before.end }), input: before.input, inputName: input };

@@ -236,10 +236,12 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     const needs = `the Master of "${spec.name}" needs state() and restore()`;
     throw new PolarisError('BAD_OPTION', `${needs}, because a job over a stream drops its outputs`);
   }
-  const workerProtocol =
-    workerProtocolOf(type, metadata) ??
-    workerProtocolOfEdition({ ...spec, ...edition }, type) ??
-    (await workerProtocolOfInput(context, points.input));
+  const versions = [
+    workerProtocolOf(type, metadata),
+    workerProtocolOfEdition({ ...spec, ...edition }, type),
+    await workerProtocolOfInput(context, points.input),
+  ].filter((version) => version !== null);
+  const workerProtocol = versions.length === 0 ? null : Math.max(...versions);
   const storesFields = id !== null && context.api.refusalBefore(SINCE.preparedFields) === null;
   const keepsKeyOrder = context.api.refusalBefore(SINCE.keyOrder) === null;
   const { namespace } = context;

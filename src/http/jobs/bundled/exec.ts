@@ -11,6 +11,7 @@ import type { Rules } from './rules.ts';
 
 export const EXEC: Rules = {
   provesFields: true,
+  readsExactRows: true,
 
   async checkFields({ spec, metadata }) {
     const { command = [], perPoint, stdout } = metadata;

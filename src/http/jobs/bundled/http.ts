@@ -8,6 +8,7 @@ import type { Rules } from './rules.ts';
 
 export const HTTP: Rules = {
   provesFields: true,
+  readsExactRows: true,
 
   // A budget in a unit that no request spends would never be reached.
   checkFields({ spec, metadata }) {

@@ -22,6 +22,8 @@ export interface Rules {
    * look like a change.
    */
   readonly provesFields?: true;
+  /** The type writes the rows of its input as text, with the keys and the type of each value that they were given. */
+  readonly readsExactRows?: true;
   checkInput?(job: CheckedJob): void;
   checkCode?(job: CheckedJob): void;
   /** Runs once the metadata matches its schema. */
