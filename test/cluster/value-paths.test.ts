@@ -375,6 +375,8 @@ test.each([true, false])('a runner gets the rows of JSON with asWritten %s', asy
   const stop = new AbortController();
   const running = runner({ urls: [url], namespace, worker: 'app', types: { plain, arrow }, signal: stop.signal });
   try {
+    const offered = async () => (await client.workers()).flatMap(({ jobTypes }) => jobTypes);
+    await expect.poll(offered, { timeout: 60_000 }).toEqual(expect.arrayContaining(['plain', 'arrow']));
     for (const name of ['plain', 'arrow']) await client.wait((await client.submit({ name, input: 'rows' })).id);
   } finally {
     stop.abort();
