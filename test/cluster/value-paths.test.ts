@@ -89,15 +89,21 @@ const RULES = {
   json: (one: unknown) => converted(one, (part) => (part === 0 ? 0 : without(part, undefined))),
   bytes: (one: unknown) => converted(one, (part) => (part instanceof Uint8Array ? Buffer.from(part) : part)),
   table: (one: unknown) =>
-    converted(one, (part) => {
-      if (typeof part === 'bigint' && Number.isSafeInteger(Number(part))) return Number(part);
-      if (part instanceof Uint8Array) return Buffer.from(part);
-      if (part instanceof Float32Array) return Array.from(part);
-      if (part?.constructor !== Object) return part ?? null;
-      // The objects of a column share their keys.
-      return Object.fromEntries(Object.entries(without(part, null) as object).sort(([a], [b]) => (a < b ? -1 : 1)));
-    }),
+    converted(
+      converted(one, (part) => without(part, undefined)),
+      asCell,
+    ),
+  // The objects of a column share their keys.
+  stream: (one: unknown) => converted(one, (part) => without(asCell(part), null)),
 };
+
+function asCell(part: unknown): unknown {
+  if (typeof part === 'bigint' && Number.isSafeInteger(Number(part))) return Number(part);
+  if (part instanceof Uint8Array) return Buffer.from(part);
+  if (part instanceof Float32Array) return Array.from(part);
+  if (part?.constructor !== Object) return part ?? null;
+  return Object.fromEntries(Object.entries(part as object).sort(([a], [b]) => (a < b ? -1 : 1)));
+}
 
 function expectSame(rule: keyof typeof RULES, got: unknown, given: Named, path: string): void {
   const texts = (all: Named) => Object.keys(given).map((name) => `${name}: ${show(RULES[rule](all[name]))}`);
@@ -261,8 +267,8 @@ test('a stored table and a stream', async () => {
   await client.streams.seal('appended');
   expect(await client.store('none', [])).toMatchObject({ handle: { rows: 0 } });
   const code = reportsRow();
-  for (const input of ['values', 'appended'])
-    expectSame('table', (await reported(await client.submit({ code, input })))[0], row, input);
+  expectSame('table', (await reported(await client.submit({ code, input: 'values' })))[0], row, 'table');
+  expectSame('stream', (await reported(await client.submit({ code, input: 'appended' })))[0], row, 'stream');
 });
 
 const SPARSE = [
@@ -271,22 +277,32 @@ const SPARSE = [
   { id: 2, a: 5, o: { z: true } },
 ];
 
-test.each(['a file', 'several files', 'a mixed column'])(
+test.each(['a file', 'several files', 'a mixed column', 'stored rows', 'a result', 'a mixed result'])(
   'code, programs and requests get the JSON of %s',
   async (kind) => {
     const { client } = cluster();
-    const rows = kind === 'a mixed column' ? [{ v: 5 }, { v: '5' }, { v: 'n/a' }, { v: null }, {}] : SPARSE;
+    let input = 'rows';
+    const rows = kind.startsWith('a mixed') ? [{ v: 5 }, { v: '5' }, { v: 'n/a' }, { v: null }, {}] : SPARSE;
     const lines = rows.map((row) => JSON.stringify(row));
     if (kind === 'several files') {
       const dir = project(Object.fromEntries(lines.map((line, at) => [`${at}.jsonl`, line])));
       const files = lines.map((_, at) => ({ path: join(dir, `${at}.jsonl`), format: 'jsonl' }) as const);
       const table = await bytesOf((await joinFiles(files, {}, null)).read());
       await client.datasets.put('rows', table, { contentType: MEDIA_TYPES.arrow });
+    } else if (kind.endsWith('result')) {
+      const code = jobType(`export class Source {
+        async work(task) {
+          for await (const point of task.points()) await task.emit(${JSON.stringify(rows)}[point]);
+        }
+      }`);
+      input = `${(await client.wait((await client.submit({ code, start: 0, end: rows.length })).id)).id}.result`;
+    } else if (kind === 'stored rows') {
+      await client.store('rows', rows);
     } else {
       const options = { contentType: MEDIA_TYPES.jsonl, asWritten: kind === 'a mixed column' };
       await client.datasets.put('rows', Buffer.from(lines.join('\n')), options);
     }
-    expect(show(await reported(await client.submit({ code: reportsRow(), input: 'rows' })))).toBe(show(rows));
+    expect(show(await reported(await client.submit({ code: reportsRow(), input })))).toBe(show(rows));
 
     const bodies: string[] = [];
     const service = createServer(async (request, response) => {
@@ -297,18 +313,51 @@ test.each(['a file', 'several files', 'a mixed column'])(
     await once(service, 'listening');
     const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}/`;
     const metadata = { url, body: '{rows}', chunk: 2, headers: { 'Content-Type': 'application/x-ndjson' } };
-    const sent = await client.submit({ name: 'http', input: 'rows', metadata });
+    const sent = await client.submit({ name: 'http', input, metadata });
     const { state, reason } = await client.wait(sent.id);
     expect(state, reason ?? '').toBe('done');
     expect(bodies.join('').trim().split('\n').sort()).toEqual(lines.toSorted());
 
-    const { id } = await client.submit({ name: 'exec', input: 'rows', metadata: { command: ['cat'], stdin: 'jsonl' } });
+    const { id } = await client.submit({ name: 'exec', input, metadata: { command: ['cat'], stdin: 'jsonl' } });
     await client.wait(id);
     const printed: string[] = [];
     for await (const { text } of client.logs(id)) printed.push(text);
     expect(printed.sort()).toEqual(lines.toSorted());
   },
 );
+
+test('a program gets a mixed result with a missing key as text, CSV and arguments', async () => {
+  const { client } = cluster();
+  const code = jobType(`export class Source {
+    async work(task) {
+      for await (const point of task.points()) await task.emit([{ v: 5 }, { v: 'n/a' }, { v: '6' }, {}][point]);
+    }
+  }`);
+  const input = `${(await client.wait((await client.submit({ code, start: 0, end: 4 })).id)).id}.result`;
+  const cases = [
+    { command: ['cat'], stdin: 'text' },
+    { command: ['tail', '-n', '+2'], stdin: 'csv' },
+    { command: ['echo', '{row.v}'], perPoint: true },
+  ];
+  for (const metadata of cases) {
+    const { id } = await client.submit({ name: 'exec', input, start: 0, end: 3, metadata: metadata as never });
+    await client.wait(id);
+    const printed: string[] = [];
+    for await (const { text } of client.logs(id)) printed.push(text);
+    expect(printed.sort(), metadata.command[0]).toEqual(['5', '6', 'n/a']);
+  }
+});
+
+test('an undefined field of a stored row is missing, and a download has null for it', async () => {
+  const { client } = cluster();
+  const at = new Date(5);
+  await client.store('rows', [{ a: undefined, o: { at, x: undefined } }, { a: 2n, o: { x: [1, undefined] } }, {}]);
+  const got = await reported(await client.submit({ code: reportsRow(), input: 'rows' }));
+  expect(show(got)).toBe(show([{ o: { at } }, { a: 2, o: { x: [1, null] } }, {}]));
+  const table = await client.load('rows');
+  expect(table.schema.names).toEqual(['a', 'o']);
+  expect([...table.getChild('a')!]).toEqual([null, 2n, null]);
+});
 
 test.each([true, false])('a runner gets the rows of JSON with asWritten %s', async (asWritten) => {
   const { client, url, namespace } = cluster();
@@ -326,6 +375,8 @@ test.each([true, false])('a runner gets the rows of JSON with asWritten %s', asy
   const stop = new AbortController();
   const running = runner({ urls: [url], namespace, worker: 'app', types: { plain, arrow }, signal: stop.signal });
   try {
+    const offered = async () => (await client.workers()).flatMap(({ jobTypes }) => jobTypes);
+    await expect.poll(offered, { timeout: 60_000 }).toEqual(expect.arrayContaining(['plain', 'arrow']));
     for (const name of ['plain', 'arrow']) await client.wait((await client.submit({ name, input: 'rows' })).id);
   } finally {
     stop.abort();
