@@ -104,7 +104,7 @@ test('the fields of a type of --jobs have the types of its schema', async () => 
   const line = `${RUN} zip --jobs jobs --start 0 --end 1 zip=12345 to=a`;
   expect(await new Call(dir, ['sh', '-c', line]).ended).toMatchObject({
     exit: 0,
-    stderr: expect.stringContaining('{"to":["a"],"zip":"12345"}'),
+    stderr: expect.stringContaining('{"zip":"12345","to":["a"]}'),
   });
 });
 
