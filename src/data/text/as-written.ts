@@ -26,6 +26,11 @@ const SHEET_MARK = 'polaris:sheet-values';
 const TYPED_MARK = 'polaris:typed';
 const COMPUTED_MARK = 'polaris:computed';
 const FLOATS_MARK = 'polaris:floats';
+/**
+ * Metadata key for a field's kind (rows/row-shape.ts), if its type does not imply it. The value `object` marks objects
+ * without keys, which Parquet cannot store as structs.
+ */
+export const KIND_KEY = 'polaris.kind';
 
 const MEANINGS = ['float', 'comma-float', 'bool'] as const;
 export type Meaning = (typeof MEANINGS)[number];
@@ -47,6 +52,8 @@ export interface Reading extends Omit<TableReading, 'types'> {
   readonly asWritten?: boolean | undefined;
   /** Whether marks record missing keys of JSON and mixed columns of sheets. The columns of a stream have no marks. */
   readonly marksValues?: boolean | undefined;
+  /** The table is too large to be read again, so the first rows of JSON must not decide which keys may be missing. */
+  readonly isReadOnce?: boolean;
   /** Whether a warning counts the empty lines. By default it does for a table that is read as written. */
   readonly countsEmptyLines?: boolean | undefined;
   /** For an append: the table's column names, which are used if the CSV has no header. */
@@ -111,9 +118,14 @@ export function hasTypedValues({ metadata }: Field): boolean {
   return metadata.has(TYPED_MARK);
 }
 
-/** @param values `plain` if the column has no lists or objects, and its strings have no quotes */
+/** @param values `plain` if the column has no lists or objects, and code that reads it as text gets no quotes */
 export function jsonField(name: string, values: 'any' | 'plain' = 'any'): Field {
   return new Field(name, new Utf8(), true, new Map([[JSON_MARK, values === 'any' ? 'true' : values]]));
+}
+
+/** A mixed column whose strings are stored with quotes. Readers of text remove them (rows/shown-columns.ts). */
+export function quotedField(name: string): Field {
+  return withMarks(jsonField(name, 'plain'), [KIND_KEY, 'mixed']);
 }
 
 export function hasPlainJson({ metadata }: Field): boolean {
