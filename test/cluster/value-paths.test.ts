@@ -461,6 +461,34 @@ test(
   },
 );
 
+test('a result keeps the keys of Python for Python, and has strings for all others', needs('python3'), async () => {
+  const { client } = cluster();
+  const source = `from collections import Counter
+from datetime import date
+from decimal import Decimal
+ROWS = [
+    {"m": {2: "b", 0: "test", "x": None}, "price": Decimal("1.10")},
+    {"m": {None: [{(1, "a"): 2.0}], date(2026, 1, 8): Counter([True])}, "price": Decimal("2.50")},
+    {"m": {"0": "text"}},
+]
+def first(point): return ROWS[point]
+def second(row): return {"got": repr(row)}`;
+  const dir = project({ 'steps.py': source });
+  const metadata = { python: barePython() };
+  const { id } = await client.submit({ code: join(dir, 'steps.py:first'), start: 0, end: 3, metadata });
+  await client.wait(id);
+  const input = `${id}.result`;
+  const next = await client.wait((await client.submit({ code: join(dir, 'steps.py:second'), input, metadata })).id);
+  expect([...(await client.results.load(next.id)).getChild('got')!], next.reason ?? '').toEqual([
+    "{'point': 0, 'm': {2: 'b', 0: 'test', 'x': None}, 'price': Decimal('1.10')}",
+    "{'point': 1, 'm': {None: [{(1, 'a'): 2.0}], datetime.date(2026, 1, 8): {True: 1}}, 'price': Decimal('2.50')}",
+    "{'point': 2, 'm': {'0': 'text'}}",
+  ]);
+  const [row] = await reported(await client.submit({ code: reportsRow(), input }));
+  expect(Object.keys(row!)).toEqual(['point', 'm', 'price']);
+  expect(row!['m']).toEqual({ 0: 'test', 2: 'b', x: null });
+});
+
 test('keyed state', async () => {
   const { client } = cluster();
   const code = jobType(`import { tableFromArrays } from 'apache-arrow';

@@ -4,6 +4,7 @@
  * A result is a table, which people download. Its columns cannot tell a missing key from null, and a mixed column has
  * only the values of JSON. If that changes a row, the table also has EXACT_COLUMN, with the row as tagged JSON. Each
  * part that its column gives back is IN_COLUMN there, so large values are stored once, and Python keeps its own types.
+ * Under the name EXACT_COLUMN itself, that row lists the keys of Python that are no strings (python-keys.ts).
  *
  * Invariants:
  * - A table whose columns give all rows back has no such column.
@@ -16,7 +17,7 @@ import { batchOfColumns, columnsIn, dataOf, mapColumns } from '../arrow/column-b
 import { fieldsOf, kindOf } from '../arrow/column-type.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
-import { exactReader, hasFields, plainReader, resolved } from './input-values.ts';
+import { hasFields, plainReader, resolved, storedExactReader } from './input-values.ts';
 import { EXACT_COLUMN, isHidden } from './plain-rows.ts';
 import { type Kind, kindOfField } from './row-shape.ts';
 import { IN_COLUMN, taggedJson } from './tagged-json.ts';
@@ -96,7 +97,7 @@ export function withExactOf(own: RecordBatch, widened: RecordBatch, asRead: AsRe
   const common = new Map(widened.schema.fields.map((field) => [field.name, field]));
   const fields = visibleFields(own.schema);
   const changed = fields.filter((field) => !isAlike(field, common.get(field.name)!)).map(({ name }) => name);
-  const [exactAt, ownAt] = [exactReader(own), cellReader(own, asRead)];
+  const [exactAt, ownAt] = [storedExactReader(own), cellReader(own, asRead)];
   const sourceAt = (at: number): Record<string, unknown> => {
     const row = exactAt?.(at) ?? Object.fromEntries(fields.map(({ name }) => [name, IN_COLUMN]));
     for (const name of changed) if (Object.hasOwn(row, name)) row[name] = resolved(row[name], ownAt(name, at));
@@ -120,7 +121,7 @@ export function withSources(
     const row = sourceAt(at);
     if (row === null) return null;
     for (const [name, value] of Object.entries(row))
-      if (value !== IN_COLUMN) row[name] = difference(value, cellAt(name, at));
+      if (value !== IN_COLUMN && name !== EXACT_COLUMN) row[name] = difference(value, cellAt(name, at));
     return isInColumns(row, names) ? null : taggedJson(row);
   });
   const exact = { field: EXACT_FIELD, data: dataOf(EXACT_FIELD.type, texts) };

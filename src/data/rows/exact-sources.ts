@@ -37,6 +37,7 @@ export function sourcesFor(fields: readonly Field[]): SourceOf {
       const cell = cells[first + at] ?? null;
       return [key, Object.hasOwn(altered, key) ? altered[key] : isKept(cell) ? IN_COLUMN : sourceOf(cell)];
     });
+    if (Object.hasOwn(altered, EXACT_COLUMN)) entries.push([EXACT_COLUMN, altered[EXACT_COLUMN]]);
     return Object.setPrototypeOf(Object.fromEntries(entries), Object.getPrototypeOf(altered));
   };
 }

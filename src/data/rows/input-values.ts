@@ -50,7 +50,20 @@ export function rowReader(batch: RecordBatch): ReadRow {
 }
 
 /** Reads EXACT_COLUMN, whose null means that the other columns give the row back. Null if there is no such column. */
-export function exactReader({ schema, data }: RecordBatch): ((index: number) => Record<string, unknown> | null) | null {
+export function exactReader(batch: RecordBatch): ReadExact | null {
+  const read = storedExactReader(batch);
+  if (read === null) return null;
+  return (index) => {
+    const row = read(index);
+    if (row !== null) delete row[EXACT_COLUMN];
+    return row;
+  };
+}
+
+type ReadExact = (index: number) => Record<string, unknown> | null;
+
+/** Like `exactReader`, but a row also has the keys of Python's dictionaries. */
+export function storedExactReader({ schema, data }: RecordBatch): ReadExact | null {
   const at = schema.fields.findIndex(({ name, type }) => name === EXACT_COLUMN && kindOf(type) === 'utf8');
   if (at < 0) return null;
   const read = reader(data.children[at]!);

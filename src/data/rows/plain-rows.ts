@@ -13,6 +13,7 @@ import { MIB } from '../../base/units.ts';
 import { isWellFormed } from '../../state/model/text.ts';
 import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
 import { momentCell, Spelled, type SpelledCell } from '../text/spelled-cell.ts';
+import { hasPythonKeys, pythonKeysIn } from './python-keys.ts';
 import { taggedJson } from './tagged-json.ts';
 import { itemsOf, NumberList, type NumberListCell, typedList, viewTypeOf } from './typed-lists.ts';
 
@@ -133,6 +134,8 @@ export class PlainRows implements FlatRows {
   #isAltered = false;
   /** For a result, the keys of those values. */
   readonly #alteredKeys: string[] = [];
+  /** The current row has a dictionary of Python whose keys are no strings. */
+  #hasPythonKeys = false;
   readonly #usesTypedLists: boolean;
 
   /** @throws PolarisError BAD_DATA, BATCH_TOO_LARGE */
@@ -192,6 +195,7 @@ export class PlainRows implements FlatRows {
     const first = cells.length;
     const keys = point === null ? Object.keys(row) : this.#addPoint(row, point);
     this.#bytes += OBJECT_BYTES;
+    this.#hasPythonKeys = false;
     for (let at = point === null ? 0 : 1; at < keys.length; at++) {
       cells.push(this.#copyField(row, keys[at]!, 0));
       if (this.#isAltered && this.#fidelity === 'result') {
@@ -200,13 +204,14 @@ export class PlainRows implements FlatRows {
       }
     }
     if (inputColumns.length > 0 && cells.includes(null, first)) this.#addCleared(keys, first, inputColumns);
-    if (this.#fidelity === 'result' && (this.#alteredKeys.length > 0 || prototype === null))
+    if (this.#fidelity === 'result' && (this.#alteredKeys.length > 0 || this.#hasPythonKeys || prototype === null))
       this.#addAltered(row, keys);
     this.#push(row, keys, before, prototype === null);
   }
 
   #addAltered(row: object, keys: string[]): void {
     const fields = Object.fromEntries(this.#alteredKeys.splice(0).map((key) => [key, Reflect.get(row, key)]));
+    if (this.#hasPythonKeys) fields[EXACT_COLUMN] = JSON.stringify(pythonKeysIn(row));
     const text = taggedJson(Object.getPrototypeOf(row) === null ? Object.setPrototypeOf(fields, null) : fields);
     this.#bytes += text.length;
     keys.push(EXACT_COLUMN);
@@ -322,6 +327,7 @@ export class PlainRows implements FlatRows {
       throw this.#refusal(`${described(value)}, which cannot be stored; convert it`);
     }
     this.#bytes += OBJECT_BYTES;
+    this.#hasPythonKeys ||= hasPythonKeys(value);
     const copy = new Map<string, Cell>();
     for (const key of Object.keys(value)) copy.set(key, this.#copyField(value, key, depth));
     return copy;

@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from typing import Any, Callable
 
 from ._buffers import BYTES_MIN, Buffers, Bytes, referenced
-from .values import Digits, Moment, Unstorable, _has_vectors, _is_array, _is_series, _stored_array, _Vector, classes_of, fields_of, plain
+from .values import Digits, Moment, Unstorable, _has_vectors, _is_array, _is_series, _stored_array, _Vector, classes_of, fields_of, names_of, plain
 
 SAFE_INTEGER = 2**53 - 1
 _PARAMS = "$params"
@@ -108,6 +108,15 @@ def tag_cells(value: Any, buffers: Buffers) -> Any:
             return [tag_cells(row, buffers) for row in value]
         array = _stored_array(value)
         return buffers.add(_ITEM_TYPES[array.dtype.char], array.tobytes())
+    if kind is tuple:
+        return tag_cells(list(value), buffers)
+    if not _is_series(value) and (fields := fields_of(value)) is not None:
+        names = names_of(fields)
+        named = tag_cells(dict(zip(names, fields.values())), buffers)
+        if all(isinstance(key, str) for key in fields):
+            return named
+        # A Python function of the next job gets the keys back (src/data/rows/python-keys.ts).
+        return {"$keyed": [named, to_json([[name, tag(key)] for name, key in zip(names, fields)])]}
     made = plain(value)
     return tag_cells(made if type(made) in (Moment, Digits) else _as_builtin(made), buffers)
 

@@ -9,7 +9,8 @@ import type { Data, DataType, Field, FixedSizeList, RecordBatch } from 'apache-a
 import { bitsOf, elementOf, kindOf, typeText, type Unit, unitOf } from '../../../data/arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../../../data/arrow/column-values.ts';
 import { hasExactColumn, withoutExact } from '../../../data/rows/exact-rows.ts';
-import { exactReader, hasFields, plainReader, writtenKind } from '../../../data/rows/input-values.ts';
+import { hasFields, plainReader, storedExactReader, writtenKind } from '../../../data/rows/input-values.ts';
+import { withPythonKeys } from '../../../data/rows/python-keys.ts';
 import { IN_COLUMN } from '../../../data/rows/tagged-json.ts';
 import { type ItemType, vectorOf } from '../../../data/rows/typed-lists.ts';
 import { hasSheetValues, isOptional, isSheetMoment } from '../../../data/text/as-written.ts';
@@ -53,7 +54,7 @@ export function columnsJson(stored: readonly RecordBatch[] | null, buffers: Buff
 function exactJson(batches: readonly RecordBatch[]): string {
   if (!batches.some(({ schema }) => hasExactColumn(schema))) return '';
   const rows = batches.flatMap((batch) => {
-    const read = exactReader(batch);
+    const read = storedExactReader(batch);
     return Array.from({ length: batch.numRows }, (_, at) => partJson(read?.(at)));
   });
   return `,"exact":[${rows.join(',')}]`;
@@ -278,6 +279,10 @@ export function untagged(value: unknown, buffers: Buffer, keepsKinds: boolean): 
     case '$packed': {
       const [text, bytes] = untagged(content, buffers, keepsKinds) as [string, Buffer];
       return { answer: new Packed(text, bytes), buffers: bytes };
+    }
+    case '$keyed': {
+      const [fields, pairs] = untagged(content, buffers, keepsKinds) as [object, string];
+      return withPythonKeys(fields, pairs);
     }
     case '$dict':
       return Object.fromEntries(untagged(content, buffers, keepsKinds) as [string, unknown][]);

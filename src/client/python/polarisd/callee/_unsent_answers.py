@@ -75,9 +75,8 @@ class UnsentAnswers:
             return row
         # The items of a tuple may have different types, and those of a list column may not.
         if type(made) is tuple:
-            items = plain(made)
-            is_rows = all(isinstance(item, dict) for item in items)
-            made = items if is_rows else {f"result_{at}": item for at, item in enumerate(items)}
+            is_rows = all(isinstance(item, dict) for item in plain(made))
+            made = list(made) if is_rows else {f"result_{at}": item for at, item in enumerate(made)}
         return tag_cells(made, self.buffers)
 
 

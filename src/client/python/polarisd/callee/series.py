@@ -7,8 +7,11 @@ eager series begins no call before the answer of the last one is written.
 from __future__ import annotations
 
 import copy
+import functools
 import inspect
 import itertools
+import json
+import operator
 import threading
 import time
 from collections.abc import Iterator as AnyIterator
@@ -18,6 +21,7 @@ from .._causes import causes_of
 from .._forks import end_fork, flush_output
 from .._item_text import decode, decode_plain
 from ..errors import decisive
+from ..tagged import from_json
 from ._chunks import formed, order_check
 from ._errors import Reordered, classified, described, trace_of
 from ._indexed import indexed, numbered
@@ -113,7 +117,7 @@ class Series:
         if "exact" not in order:
             return rows
         pairs = zip(order["exact"], rows)
-        return (row if exact is None else _resolved(exact, row) if has_dicts else {**row, **_resolved(exact, row)} for exact, row in pairs)
+        return (row if exact is None else _exact_row(exact, row) if has_dicts else {**row, **_exact_row(exact, row)} for exact, row in pairs)
 
     def _call(self, argument: Any) -> Any:
         setting = self._setting
@@ -183,6 +187,16 @@ def _snapshot(item: Any) -> Any:
 
 def _item_of(row: dict[str, Any]) -> Any:
     return decode(row["item"], row.get("buffers"))
+
+
+def _exact_row(exact: dict[str, Any], read: dict[str, Any]) -> dict[str, Any]:
+    """Resolves a row, and gives its dictionaries the keys that were no strings (src/data/rows/python-keys.ts)."""
+    row: dict[str, Any] = _resolved(exact, read)
+    for path, pairs in json.loads(row.pop("polaris.exact", "[]")):
+        *outer, last = path
+        owner: Any = functools.reduce(operator.getitem, outer, row)
+        owner[last] = {key: owner[last][name] for name, key in from_json(pairs)}
+    return row
 
 
 def _resolved(exact: Any, read: Any) -> Any:
