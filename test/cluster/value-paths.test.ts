@@ -489,6 +489,27 @@ def second(row): return {"got": repr(row)}`;
   expect(row!['m']).toEqual({ 0: 'test', 2: 'b', x: null });
 });
 
+test.for([1, 4])(
+  'Python gets the decimals of mixed columns from tasks of %i points',
+  needs('python3'),
+  async (size) => {
+    const { client } = cluster();
+    const source = `from decimal import Decimal
+def row_of(point):
+    value = [Decimal("12345678901234567.10"), "n/a", 3, 0.5][point]
+    return {"point": point, "v": value, "in": {0: [value]}, "n": value if point in (0, 3) else 3}
+def second(row): return {"got": repr(row) == repr(row_of(row["point"])) and "same" or repr(row)}`;
+    const dir = project({ 'steps.py': source });
+    const metadata = { python: barePython() };
+    const options = { taskSize: size };
+    const { id } = await client.submit({ code: join(dir, 'steps.py:row_of'), start: 0, end: 4, metadata, options });
+    await client.wait(id);
+    const next = await client.submit({ code: join(dir, 'steps.py:second'), input: `${id}.result`, metadata });
+    const { reason } = await client.wait(next.id);
+    expect([...(await client.results.load(next.id)).getChild('got')!], reason ?? '').toEqual(Array(4).fill('same'));
+  },
+);
+
 test('keyed state', async () => {
   const { client } = cluster();
   const code = jobType(`import { tableFromArrays } from 'apache-arrow';

@@ -4,7 +4,7 @@
  * A result is a table, which people download. Its columns cannot tell a missing key from null, and a mixed column has
  * only the values of JSON. If that changes a row, the table also has EXACT_COLUMN, with the row as tagged JSON. Each
  * part that its column gives back is IN_COLUMN there, so large values are stored once, and Python keeps its own types.
- * Under the name EXACT_COLUMN itself, that row lists the keys of Python that are no strings (python-keys.ts).
+ * Under the name EXACT_COLUMN itself, that row lists what only Python gets back (python-keys.ts, python-decimals.ts).
  *
  * Invariants:
  * - A table whose columns give all rows back has no such column.
@@ -15,10 +15,12 @@ import { isDeepStrictEqual } from 'node:util';
 import { Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { batchOfColumns, columnsIn, dataOf, mapColumns } from '../arrow/column-builder.ts';
 import { fieldsOf, kindOf } from '../arrow/column-type.ts';
+import { reader } from '../arrow/column-values.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
 import { hasFields, plainReader, resolved, storedExactReader } from './input-values.ts';
 import { EXACT_COLUMN, isHidden } from './plain-rows.ts';
+import { addDecimals, decimalsInColumn, hasDecimals } from './python-decimals.ts';
 import { type Kind, kindOfField } from './row-shape.ts';
 import { IN_COLUMN, taggedJson } from './tagged-json.ts';
 import { VIEW_TYPE } from './typed-lists.ts';
@@ -98,9 +100,13 @@ export function withExactOf(own: RecordBatch, widened: RecordBatch, asRead: AsRe
   const fields = visibleFields(own.schema);
   const changed = fields.filter((field) => !isAlike(field, common.get(field.name)!)).map(({ name }) => name);
   const [exactAt, ownAt] = [storedExactReader(own), cellReader(own, asRead)];
+  const decimals = columnsIn(own)
+    .filter(({ field }) => changed.includes(field.name) && hasDecimals(field))
+    .map(({ field, data }) => ({ field, read: reader(data) }));
   const sourceAt = (at: number): Record<string, unknown> => {
     const row = exactAt?.(at) ?? Object.fromEntries(fields.map(({ name }) => [name, IN_COLUMN]));
     for (const name of changed) if (Object.hasOwn(row, name)) row[name] = resolved(row[name], ownAt(name, at));
+    for (const { field, read } of decimals) addDecimals(row, decimalsInColumn(field, read(at), [field.name]));
     return row;
   };
   return withSources(widened, sourceAt, asRead);

@@ -7,6 +7,7 @@ import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
 import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { momentOf } from './input-values.ts';
 import { type Cell, type CopiedRow, EXACT_COLUMN, type FlatRows, isHidden } from './plain-rows.ts';
+import { addDecimals, decimalsInCell } from './python-decimals.ts';
 import { kindOfField } from './row-shape.ts';
 import { IN_COLUMN, parseTaggedJson } from './tagged-json.ts';
 import { isNumberList, TYPED_ARRAYS, VIEW_TYPE } from './typed-lists.ts';
@@ -38,7 +39,13 @@ export function sourcesFor(fields: readonly Field[]): SourceOf {
       return [key, Object.hasOwn(altered, key) ? altered[key] : isKept(cell) ? IN_COLUMN : sourceOf(cell)];
     });
     if (Object.hasOwn(altered, EXACT_COLUMN)) entries.push([EXACT_COLUMN, altered[EXACT_COLUMN]]);
-    return Object.setPrototypeOf(Object.fromEntries(entries), Object.getPrototypeOf(altered));
+    const source = Object.setPrototypeOf(Object.fromEntries(entries), Object.getPrototypeOf(altered));
+    const changed = own.filter(({ at, isKept }) => !isKept(cells[first + at] ?? null));
+    addDecimals(
+      source,
+      changed.flatMap(({ key, at }) => decimalsInCell(cells[first + at] ?? null, [key])),
+    );
+    return source;
   };
 }
 
@@ -95,7 +102,7 @@ function isKeptAsJson(cell: Cell): boolean {
   // The JSON of an object lacks the keys whose value is null.
   if (cell instanceof Map)
     return [...cell].every(([key, item]) => item !== null && isWellFormed(key) && isKeptAsJson(item));
-  return isSpelled(cell) && !isMoment(cell);
+  return isSpelled(cell) && !isMoment(cell) && cell.kind !== 'decimal';
 }
 
 function isMoment({ kind }: SpelledCell): boolean {

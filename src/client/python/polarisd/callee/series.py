@@ -190,12 +190,13 @@ def _item_of(row: dict[str, Any]) -> Any:
 
 
 def _exact_row(exact: dict[str, Any], read: dict[str, Any]) -> dict[str, Any]:
-    """Resolves a row, and gives its dictionaries the keys that were no strings (src/data/rows/python-keys.ts)."""
+    """Resolves a row, and restores the keys that were no strings and the decimals of mixed columns (src/data/rows/python-keys.ts)."""
     row: dict[str, Any] = _resolved(exact, read)
-    for path, pairs in json.loads(row.pop("polaris.exact", "[]")):
+    for path, text in json.loads(row.pop("polaris.exact", "[]")):
         *outer, last = path
         owner: Any = functools.reduce(operator.getitem, outer, row)
-        owner[last] = {key: owner[last][name] for name, key in from_json(pairs)}
+        kept = from_json(text)
+        owner[last] = {key: owner[last][name] for name, key in kept} if type(kept) is list else kept
     return row
 
 
