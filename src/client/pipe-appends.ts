@@ -29,6 +29,7 @@ export async function* appendGroups(
   const sent = isCsv ? ofGroups : options;
   let spellings = isCsv ? 'none' : undefined;
   let linesBefore = 0;
+  let isEmpty = true;
   for await (const group of recordGroups(rows, cutter)) {
     const headerLines = lineFeedsIn(group.subarray(0, cutter.headerBytes));
     const inPipe = (message: string): string =>
@@ -41,5 +42,8 @@ export async function* appendGroups(
     yield answer.warnings === undefined ? answer : { ...answer, warnings: answer.warnings.map(inPipe) };
     spellings = shown;
     linesBefore += lineFeedsIn(group) - headerLines;
+    isEmpty = false;
   }
+  // A pipe without rows creates the stream too, so that its producer can seal it.
+  if (isEmpty) await producer.send(new Uint8Array(), { contentType: MEDIA_TYPES.jsonl, signal: options.signal });
 }

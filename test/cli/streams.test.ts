@@ -63,6 +63,14 @@ test('stream append warns of a code that the type of the stream makes a number, 
   expect(await append('01067,1.10')).toMatch(/"01067" as 1067 .* with --types "zip:int64"/);
 });
 
+test('stream append of an empty pipe creates a stream that can be sealed', async () => {
+  for (const type of ['text', 'csv', 'jsonl']) {
+    const appended = await stream(`append ${type} - --type ${type}`, { stdin: pipe() });
+    expect(appended).toMatchObject({ exit: 0, stdout: '0 rows appended\n' });
+    expect(await stream(`seal ${type}`)).toMatchObject({ exit: 0 });
+  }
+});
+
 test('stream append says how many rows of a pipe are stored, also if the others are refused', async () => {
   const isSealed = { exit: 1, stdout: '0 rows appended\n', stderr: expect.stringContaining('STREAM_SEALED: ') };
   await stream('append log -', { stdin: pipe('one\n', 'two') });

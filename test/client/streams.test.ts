@@ -37,6 +37,17 @@ describe('append', () => {
     expect(await numbersOf()).toEqual([1, 2, 3, 4]);
   });
 
+  test('of no rows creates the stream through any node, and leaves its columns to the first rows', async () => {
+    for (const [at, { address }] of cluster.nodes.entries()) {
+      const { streams } = new PolarisClient({ urls: [`http://${address}`] });
+      await expect(streams.seal(`quiet${at}`)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+      await streams.append(`quiet${at}`, []);
+      expect(await streams.seal(`quiet${at}`)).toMatchObject({ sealed: true, end: 0 });
+    }
+    for (const rows of [[], [{ n: 1 }], []]) await client.streams.append('numbers', rows);
+    expect(await numbersOf()).toEqual([1]);
+  });
+
   test('of many rows at once shares requests, and keeps the order of the calls', async () => {
     const appends = Array.from({ length: 500 }, (_, n) => client.streams.append('numbers', { n: [n] }));
     const starts = (await Promise.all(appends)).map(({ start }) => start);

@@ -259,6 +259,15 @@ test('the tables of a Master and the rows for collect, from a generator that reu
   expectSame('exact', collected, ALL, 'collect');
 });
 
+test('a job over a stream that got only an empty list ends without rows', async () => {
+  const { client } = cluster();
+  await client.streams.append('quiet', []);
+  const early = await client.submit({ code: reportsRow(), input: 'quiet' });
+  await client.streams.seal('quiet');
+  expect(await reported(early)).toEqual([]);
+  expect(await reported(await client.submit({ code: reportsRow(), input: 'quiet' }))).toEqual([]);
+});
+
 test('a stored table and a stream', async () => {
   const { client } = cluster();
   const row = await accepted((one) => client.store('one', [one]));

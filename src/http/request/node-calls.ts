@@ -22,6 +22,11 @@ export function appendRows(api: NodeApi, group: AppendGroup): Promise<readonly A
   return callNode((done) => api.appendRows(group, done));
 }
 
+/** Creates a stream without columns, unless it exists. */
+export function createStream(api: NodeApi, name: string): Promise<Outcome> {
+  return change(api, { kind: 'set-stream', name, changes: {}, create: true, seal: false });
+}
+
 export interface Patience {
   readonly waitMs: number;
   /** Calls `leave` when the runner disconnects, until the function that it returns is called. */

@@ -12,6 +12,7 @@ import type { RecordBatch } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { GroupCollector, type GroupLimits } from '../../base/async/group-collector.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { unless } from '../../base/failures/expected-errors.ts';
 import { NAMING_TRIES_MAX } from '../../base/limits.ts';
 import { batchBytes } from '../../data/arrow/batch-cutter.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
@@ -25,12 +26,13 @@ import { DEFAULT_NAMESPACE, qualified } from '../../state/namespaces/namespace.t
 import { storeBatches, type TakenIn } from '../datasets/table-bytes.ts';
 import type { DataContext } from '../request/context.ts';
 import { atLeader } from '../request/forward.ts';
-import { appendRows } from '../request/node-calls.ts';
+import { appendRows, createStream } from '../request/node-calls.ts';
 import { fitted, type StreamColumns } from './stream-columns.ts';
 import { APPEND_BYTES_SMALL } from './stream-schema.ts';
 
-/** The route by which a node sends its appends to the leader (appends.ts). */
+/** The routes by which a node sends its appends to the leader (appends.ts). */
 const ROWS_ROUTE = '/data/rows';
+const STREAMS_ROUTE = '/data/streams';
 
 /**
  * Limits on a group of appends. Each append takes about 30 bytes of the log entry. Larger blobs would be no cheaper per
@@ -73,9 +75,11 @@ export class StreamAppends {
   ): Promise<AppendJson> {
     const iterator = fittedTo(batches, columns)[Symbol.asyncIterator]();
     const head = await headOf(iterator);
-    // An empty list of rows must not create a stream, which would have no columns for the later ones.
-    if (columns === null && head.rows === 0 && head.batches[0]?.schema.fields.length === 0)
+    // An empty list of rows is not stored, since the stream would then have no columns for the later ones.
+    if (columns === null && head.rows === 0 && head.batches[0]?.schema.fields.length === 0) {
+      await this.#create(stream);
       return { stream, start: 0, end: 0, repeated: false };
+    }
     const outcome =
       head.bytes > GROUP.bytes
         ? await this.#appendLarge(stream, producer, joined(head.batches, iterator))
@@ -119,7 +123,8 @@ export class StreamAppends {
     const named = appends.map(({ producer, sequence, rows }) => ({ producer, sequence, rows }));
     let { stamp } = stored;
     for (let tries = 1; ; tries++) {
-      const outcomes = await this.#atLeader({ stream, handle, stamp, appends: named });
+      const group: AppendGroup = { stream, handle, stamp, appends: named };
+      const outcomes = await this.#atLeader(ROWS_ROUTE, group, () => appendRows(this.#context.api, group));
       // If the commit is slow, the garbage collector condemns the copies. This node still has one and restamps it.
       const isCondemned = outcomes.some((outcome) => outcome.kind === 'refused' && outcome.code === 'BLOB_CONDEMNED');
       if (!isCondemned || tries === NAMING_TRIES_MAX) return outcomes;
@@ -127,18 +132,24 @@ export class StreamAppends {
     }
   }
 
-  /** Commits the group on the leader. This node authenticates as a peer, having checked the clients' tokens itself. */
-  #atLeader(group: AppendGroup): Promise<readonly AppendOutcome[]> {
-    const { namespace, api } = this.#context;
+  async #create(stream: string): Promise<void> {
+    const created = this.#atLeader(STREAMS_ROUTE, { stream }, () => createStream(this.#context.api, stream));
+    // A leader of 0.7.0 lacks the route. The append then creates nothing, as on that leader itself.
+    await created.catch(unless('NOT_FOUND'));
+  }
+
+  /** Commits on the leader. This node authenticates as a peer, having checked the clients' tokens itself. */
+  #atLeader<T>(path: string, body: { readonly stream: string }, commit: () => Promise<T>): Promise<T> {
+    const { namespace } = this.#context;
     const forwarded = {
       request: { headers: {} },
       method: 'POST',
-      path: ROWS_ROUTE,
+      path,
       // Count as a write even with a producer: the client must learn of an unknown outcome, and retries by itself.
       write: true,
-      body: { ...group, stream: qualified(namespace, group.stream) },
+      body: { ...body, stream: qualified(namespace, body.stream) },
     };
-    return atLeader({ ...this.#context, namespace: DEFAULT_NAMESPACE }, forwarded, () => appendRows(api, group));
+    return atLeader({ ...this.#context, namespace: DEFAULT_NAMESPACE }, forwarded, commit);
   }
 }
 

@@ -16,7 +16,7 @@ import { mediaType } from '../datasets/datasets.ts';
 import { UploadProgress } from '../datasets/upload-progress.ts';
 import { json, SENT_TABLE } from '../openapi/operation.ts';
 import type { RouteCall } from '../request/context.ts';
-import { appendRows } from '../request/node-calls.ts';
+import { appendRows, createStream } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import { pathText } from '../request/state-reads.ts';
 import { perNamespace } from '../route/per-namespace.ts';
@@ -59,6 +59,10 @@ export const APPEND_ROUTES: readonly Route<DatasetContext>[] = [
   peerRoute('POST /data/rows', {
     handle: async ({ context: { api }, request, reply }) =>
       reply.send(await appendRows(api, parse(groupSchema, request.body, 'the body'))),
+  }),
+  peerRoute('POST /data/streams', {
+    handle: async ({ context: { api }, request, reply }) =>
+      reply.send(await createStream(api, parse(groupSchema.pick({ stream: true }), request.body, 'the body').stream)),
   }),
 ];
 

@@ -211,6 +211,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'POST /data/lacking': NODES,
   'GET /data/disk': NODES,
   'POST /data/rows': NODES,
+  'POST /data/streams': NODES,
   'GET /data/output/:job': NODES,
   'POST /data/output/known': NODES,
 };
