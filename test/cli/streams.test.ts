@@ -56,11 +56,12 @@ test('--skip-rows counts from the start of a pipe, and --no-quotes holds no rows
   expect(await appended).toMatchObject({ exit: 0, stdout: '2 rows appended\n', stderr: '' });
 });
 
-test('stream append warns of a code that the type of the stream makes a number, but not of a trailing zero', async () => {
+test('stream append refuses leading zeros in numbers, warns of other codes, and takes a trailing zero', async () => {
   const append = async (cells: string) =>
     (await stream('append items - --type csv', { stdin: pipe(`zip,price\n${cells}\n`) })).stderr;
   expect(await append('10115,1.10')).toBe('');
-  expect(await append('01067,1.10')).toMatch(/"01067" as 1067 .* with --types "zip:int64"/);
+  expect(await append('01067,1.10')).toMatch(/BAD_DATA: .*"01067" as 1067 .* with --types "zip:int64"/);
+  expect(await append('+49,1.10')).toMatch(/other spellings: "\+49" as 49 .* with --types "zip:int64"/);
 });
 
 test('stream append of an empty pipe creates a stream that can be sealed', async () => {

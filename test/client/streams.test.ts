@@ -93,6 +93,22 @@ describe('append', () => {
     expect(await numbersOf()).toEqual([0.5, 2 ** 53, 1.2345678901234567e20]);
   });
 
+  test.each(['int64', 'float64', 'decimal(9,0)'])('drops leading zeros in %s only if confirmed', async (type) => {
+    const send = (contentType: string, rows: string, options = {}) =>
+      client.streams.appendFile('numbers', Buffer.from(rows), { contentType, ...options });
+    const confirmed = { types: `n:${type}` };
+    await send('text/csv', 'n\n5\n', confirmed);
+    for (const [contentType, rows] of [
+      ['text/csv', 'n\n0\n007\n'],
+      ['application/x-ndjson', '{"n":"0"}\n{"n":"007"}\n'],
+    ] as const) {
+      await expect(send(contentType, rows)).rejects.toThrow(/leading zeros: "007" as 7 \(line \d, column "n"\)/);
+      await send(contentType, rows, confirmed);
+      await send(contentType, rows.replace('007', '70'));
+    }
+    expect(await numbersOf()).toEqual([5, 0, 7, 0, 70, 0, 7, 0, 70]);
+  });
+
   test('takes 1.0 from CSV as an integer, but not what may be a thousand', async () => {
     const send = (rows: string) => client.streams.appendFile('numbers', Buffer.from(rows), { contentType: 'text/csv' });
     await send('n\n1\n');

@@ -24,6 +24,7 @@ export interface ChangedCell {
 
 /** Matches `007`, `+49` and `12E3`. Programs write real exponents with a sign, or after a decimal point. */
 const CODE = /^(0\d+|\+\d+|\d+[eE]\d+)$/;
+const PADDED = /^0\d+$/;
 /** A float keeps any number with this many digits. */
 const FLOAT_DIGITS = 15;
 /** The maximum of `toPrecision`. */
@@ -44,6 +45,8 @@ export function losesDigits(cell: string, value: number): boolean {
 export class ChangedNumbers {
   /** The first cell that may be a code. */
   code: ChangedCell | null = null;
+  /** The first cell that has lost leading zeros. */
+  padded: ChangedCell | null = null;
   /** The first cell that has lost digits. */
   rounded: ChangedCell | null = null;
   readonly #column: { readonly column: string; readonly type: CellType };
@@ -53,12 +56,28 @@ export class ChangedNumbers {
   }
 
   add(cell: string, line: number, value: unknown): void {
-    const { type } = this.#column;
+    const { column, type } = this.#column;
+    this.padded ??= paddedCell(column, type, line, cell);
     if (type !== 'int64' && type !== 'float64') return;
     if (this.code === null && CODE.test(cell)) this.code = { ...this.#column, line, cell, read: String(value) };
     if (this.rounded === null && typeof value === 'number' && losesDigits(cell, value))
       this.rounded = { ...this.#column, line, cell, read: String(value) };
   }
+}
+
+/** Returns the change if the cell is a code such as `007`, and the type is one of numbers. */
+export function paddedCell(column: string, type: CellType, line: number, cell: string): ChangedCell | null {
+  if (!cell.startsWith('0') || !PADDED.test(cell) || !/^(int64|float64|decimal)/.test(type)) return null;
+  return { column, type, line, cell, read: cell.replace(/^0+(?=\d)/, '') };
+}
+
+/** The error for codes that are appended to a stream's columns of numbers. */
+export function paddedError(cells: readonly ChangedCell[]): PolarisError {
+  const confirm = `confirm the numbers with --types "${typesOf(cells)}" (types in HTTP and the SDK)`;
+  // A column of decimals cannot be widened.
+  const canWiden = cells.every(({ type }) => !type.startsWith('decimal'));
+  const widen = canWiden ? 'widen the column to utf8 with stream set --add-column, or ' : '';
+  return new PolarisError('BAD_DATA', `The stream would drop leading zeros: ${examplesOf(cells)}; ${widen}${confirm}.`);
 }
 
 const [ZERO, NINE] = [0x30, 0x39];

@@ -10,7 +10,7 @@ import { batchOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, meaningField, type Reading } from './as-written.ts';
-import { type ChangedCell, lateRoundedError } from './changed-cells.ts';
+import { type ChangedCell, lateRoundedError, paddedError } from './changed-cells.ts';
 import { ColumnProfile } from './column-profile.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
 import { CsvColumn, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
@@ -242,7 +242,7 @@ class BatchReader {
 
   /**
    * Must be called after the last row.
-   * @throws PolarisError BAD_DATA if a cell is ambiguous, or has lost digits
+   * @throws PolarisError BAD_DATA if a cell is ambiguous, has lost digits, or would lose its zeros in a stream
    */
   requireMeaning(): void {
     const inferred = this.columns.filter((column) => column instanceof CsvColumn);
@@ -258,6 +258,8 @@ class BatchReader {
     for (const { profile } of this.kinds) profile?.requireMeaning({ separator, marks, detects: detect !== undefined });
     const rounded = this.columns.flatMap(({ changes }) => changes.rounded ?? []);
     if (rounded.length > 0) throw lateRoundedError(rounded, this.#reading.isAppend === true);
+    const padded = this.columns.flatMap(({ changes }) => changes.padded ?? []);
+    if (padded.length > 0 && this.#reading.isAppend === true) throw paddedError(padded);
   }
 }
 

@@ -18,7 +18,7 @@ import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, jsonField, optionalField, quotedField, type Reading } from './as-written.ts';
-import { type ChangedCell, lateRoundedError } from './changed-cells.ts';
+import { type ChangedCell, lateRoundedError, paddedCell, paddedError } from './changed-cells.ts';
 import { DecimalColumns } from './decimal-columns.ts';
 import { peekLines, readElements } from './json-elements.ts';
 import { type IsNested, requireOutline, tooManyColumns } from './json-outline.ts';
@@ -414,6 +414,8 @@ function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow
   const columns = schema.fields.map((field, at) => {
     const type = given[at];
     const isDecimal = type?.startsWith('decimal') === true;
+    if (reading.isAppend === true && type !== undefined && givenType(reading.asked ?? {}, field.name) !== type)
+      refusePadded(rows, field.name, type);
     const shape = shapes.get(field.name) ?? UNKNOWN;
     const convert = (json: Json, spellings: Spellings | undefined): Value => {
       const spelling = spellings?.get(field.name);
@@ -452,6 +454,15 @@ function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow
     return dataOf(field.type, values);
   });
   return batchOf(schema, columns, rows.length);
+}
+
+function refusePadded(rows: readonly JsonRow[], column: string, type: CellType): void {
+  if (type === 'utf8') return;
+  for (const { row, line } of rows) {
+    const json = propertyOf(row, column);
+    const padded = typeof json === 'string' ? paddedCell(column, type, line, json) : null;
+    if (padded !== null) throw paddedError([padded]);
+  }
 }
 
 /** Converts a value to a type given by the user. `utf8` accepts any value, as JSON text, and `float64` any number. */
