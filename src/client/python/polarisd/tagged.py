@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from typing import Any, Callable
 
 from ._buffers import BYTES_MIN, Buffers, Bytes, referenced
-from .values import Digits, Moment, Unstorable, _has_vectors, _is_array, _is_series, _stored_array, _Vector, classes_of, fields_of, names_of, plain
+from .values import Digits, Moment, Unstorable, _has_vectors, _is_array, _is_series, _key_names, _stored_array, _Vector, classes_of, fields_of, plain
 
 SAFE_INTEGER = 2**53 - 1
 _PARAMS = "$params"
@@ -111,7 +111,7 @@ def tag_cells(value: Any, buffers: Buffers) -> Any:
     if kind is tuple:
         return tag_cells(list(value), buffers)
     if not _is_series(value) and (fields := fields_of(value)) is not None:
-        names = names_of(fields)
+        names = _key_names(fields)
         named = tag_cells(dict(zip(names, fields.values())), buffers)
         if all(isinstance(key, str) for key in fields):
             return named

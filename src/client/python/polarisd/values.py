@@ -173,7 +173,7 @@ def _unknown(value: Any) -> Unstorable:
     return Unstorable(f"a value of type {kind.__name__} cannot be stored: {advice}")
 
 
-def names_of(keys: Iterable[Any]) -> list[str]:
+def _key_names(keys: Iterable[Any]) -> list[str]:
     """Returns the strings under which the keys are stored. @raises Unstorable"""
     return list(plain_row(dict.fromkeys(keys)))
 
