@@ -246,8 +246,11 @@ from decimal import Decimal
 row = {"day": date(2026, 1, 8), "at": datetime(2026, 1, 8, 3), "utc": datetime(2026, 1, 8, tzinfo=timezone.utc), "price": Decimal("1.10")}
 polaris.store("typed_table", [row, row])
 for _ in range(2): polaris.append("typed_stream", row)
-assert [one for _, one in polaris.rows("typed_stream")] == polaris.load("typed_table", "rows")
-for name, value in ("price", Decimal("1.105")), ("day", row["at"]), ("at", row["utc"]):
+priced = lambda rows: [{**one, "price": Decimal(one["price"])} for one in rows]
+assert priced(one for _, one in polaris.rows("typed_stream")) == priced(polaris.load("typed_table", "rows"))
+polaris.append("typed_stream", {**row, "price": Decimal("1.105")})
+assert priced(one for _, one in polaris.rows("typed_stream"))[-1]["price"] == Decimal("1.105")
+for name, value in ("price", Decimal("1." + "1" * 19)), ("day", row["at"]), ("at", row["utc"]):
     try: raise SystemExit(polaris.append("typed_stream", {name: value}))
     except PolarisError as error: assert name in str(error), error
 polaris.append("text_stream", row, types={name: "utf8" for name in row})

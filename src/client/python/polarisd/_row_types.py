@@ -10,6 +10,8 @@ from .values import Digits, Moment
 
 DECIMAL_DIGITS = 38
 """The most that a decimal column has."""
+STREAM_PLACES = 18
+"""The places of a stream's decimal column. Later rows may have more than the first ones, and the column cannot be widened."""
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d(?:\.\d{6})?([+-]\d\d:\d\d)?)?")
 
 
@@ -30,8 +32,13 @@ class RowTypes:
             if self._kinds.setdefault(name, kind) != kind:
                 self._kinds[name] = None
 
-    def found(self) -> dict[str, str]:
-        return {name: f"decimal({DECIMAL_DIGITS},{self._digits[name][1]})" if kind == "decimal" else kind for name, kind in self._kinds.items() if kind}
+    def found(self, places_min: int = 0) -> dict[str, str]:
+        """@param places_min a decimal column gets this many places, as far as its values leave room for them"""
+
+        def decimal_type(before: int, after: int) -> str:
+            return f"decimal({DECIMAL_DIGITS},{max(after, min(places_min, DECIMAL_DIGITS - before))})"
+
+        return {name: decimal_type(*self._digits[name]) if kind == "decimal" else kind for name, kind in self._kinds.items() if kind}
 
     def _decimal_kind(self, name: str, text: str) -> str | None:
         _, digits, exponent = decimal.Decimal(text).as_tuple()

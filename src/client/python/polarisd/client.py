@@ -18,7 +18,7 @@ from ._bulk_actions import act_on_each
 from ._fields import check_fields
 from ._logs import read_logs
 from ._rerun.driver import REUSE_SECONDS
-from ._row_types import RowTypes
+from ._row_types import STREAM_PLACES, RowTypes
 from .callee import guard
 from .code.archive import Archive, Path, Source, pack
 from .code.sending import with_code
@@ -629,14 +629,15 @@ class PolarisClient:
         >>> polaris.append("orders", [{"article": "pen", "quantity": 3}])
         {'stream': 'orders', 'start': 0, 'end': 1, 'repeated': False}
 
-        The first append creates the stream, with the column types that `store` would give. `start` and `end` are the numbers of the rows.
+        The first append creates the stream, with the column types that `store` would give, and 18 places for decimals.
+        `start` and `end` are the numbers of the rows.
         """
         seen = RowTypes()
         kind, body = tables.encode(streams.as_table(table), types, seen)
         producer = self._producers.setdefault(stream, streams.Producer(self._nodes, stream))
         if kind != tables.ARROW:
             body = producer.fitted(body, types or {})
-        return producer.append(body, kind, _types({**seen.found(), **(types or {})}, kind))
+        return producer.append(body, kind, _types({**seen.found(STREAM_PLACES), **(types or {})}, kind))
 
     def rows(
         self, stream: str, start: Union[int, str, None] = None, *, follow: bool = False
