@@ -29,6 +29,8 @@ export const SINCE = {
   answerCounts: 14,
   /** The keys of a job's metadata keep their order. A leader of 0.7.0 would take a repeated submit for another job. */
   keyOrder: 14,
+  /** Windows over a fixed input stay open for late rows. A leader of 0.7.0 would misread their saved state. */
+  openWindows: 14,
 } as const;
 
 /**

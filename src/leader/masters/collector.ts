@@ -11,6 +11,7 @@
  */
 
 import { must } from '../../base/assert.ts';
+import { SINCE } from '../../base/protocol.ts';
 import type { JobId, LogIndex, Range } from '../../base/types.ts';
 import type {
   CollectFailure,
@@ -293,12 +294,13 @@ export class Collector {
   #orderFor({ spec, master }: JobView): Omit<CollectOrder, 'epoch' | 'outputs'> {
     const checksRestore = master?.hasLossyRestore !== true;
     const endRefusal = refusalOfEnd(spec);
+    const closesWindows = spec.stream !== undefined || this.#options.table.protocol < SINCE.openWindows;
     return {
       ...masterJob(spec),
       state: master?.state ?? null,
       checksRestore,
       ...(endRefusal !== null && { endRefusal }),
-      ...(spec.stream !== undefined && { readsStream: true }),
+      ...(closesWindows && { readsStream: true }),
       ...(isEndedByMaster({ master }) && { isEnded: true }),
     };
   }

@@ -366,7 +366,7 @@ export interface CollectOrder extends MasterJob {
   readonly checksRestore?: boolean;
   /** If set, `endJob` throws an error with this text. */
   readonly endRefusal?: string;
-  /** The job reads a stream, so a Master of windows drops late rows by default. */
+  /** A Master of windows drops late rows by default: the job reads a stream, or a node of 0.7.0 may take it over. */
   readonly readsStream?: boolean;
   /** The log has recorded that the Master ended the job, so `endJob` only stops the collection. */
   readonly isEnded?: boolean;
