@@ -58,7 +58,7 @@ interface Watch {
 }
 
 export interface CollectorOptions extends LeaderContext<'clock' | 'prng' | 'log' | 'stamp' | 'propose' | 'wake'> {
-  readonly table: Pick<StateView, 'job'>;
+  readonly table: Pick<StateView, 'job' | 'protocol'>;
   readonly executor: Pick<Executor, 'types' | 'takesCode' | 'fold' | 'recollect' | 'retainMaster'>;
   /**
    * Called after each step that saves no state, because the backlog shrinks without a log entry that would wake the
