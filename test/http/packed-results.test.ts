@@ -40,7 +40,7 @@ function ask(path: string, accept = '*/*'): Promise<Response> {
 
 async function numbersOf(response: Response): Promise<unknown> {
   const bytes = await response.arrayBuffer();
-  return response.status === 200 ? [...tableFromIPC(bytes).getChild('n')!] : Buffer.from(bytes).toString();
+  return response.status === 200 ? [...(tableFromIPC(bytes).getChild('n') ?? [])] : Buffer.from(bytes).toString();
 }
 
 async function readRange(range: string) {

@@ -44,7 +44,6 @@ describe('answers', () => {
     [new Date(5), [{ result: new Date(5) }]],
     [new URL('http://a/'), [{ result: 'http://a/' }]],
     [[1, null], [{ result: [1, null] }]],
-    [Float32Array.of(0.5), [{ result: [0.5] }]],
     [{ a: 1n }, [{ a: 1n }]],
     [
       [{ a: 1 }, { b: 2 }],
@@ -54,6 +53,11 @@ describe('answers', () => {
     for (const answering of [() => answer, async () => answer]) {
       expect((await called(answering, { end: 1, input: ids([7]) })).rows).toEqual(rows.map((row) => [0, row]));
     }
+  });
+
+  test('a typed array is one row with a list', async () => {
+    const { rows } = await called(() => Float32Array.of(0.5), { end: 1, input: ids([7]) });
+    expect(JSON.stringify(rows)).toBe('[[0,{"result":[0.5]}]]');
   });
 
   test('without an input the function gets the point, and its rows name it', async () => {
