@@ -8,6 +8,7 @@
 import { must } from '../../../src/base/assert.ts';
 import { SILENT } from '../../../src/base/logging/logger.ts';
 import { createPrng } from '../../../src/base/prng.ts';
+import { PROTOCOL } from '../../../src/base/protocol.ts';
 import type { Handle } from '../../../src/base/tables/handle.ts';
 import { Collector } from '../../../src/leader/masters/collector.ts';
 import type { CollectResult } from '../../../src/protocol/interfaces/env.ts';
@@ -113,7 +114,7 @@ export class CollectorBench {
   elect(collecting: CollectMode | null = this.collecting): void {
     const executor = new FakeExecutor(['mail'], 'window', true, collecting);
     const collector: Collector = new Collector({
-      table: { job: () => this.job() },
+      table: { job: () => this.job(), protocol: PROTOCOL },
       wake: () => {},
       stepEnded: () => {},
       clock: this.time,
