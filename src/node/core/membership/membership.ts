@@ -321,7 +321,8 @@ export class Membership {
     return [...this.#connected.values()].filter((hello) => hello.role === role).map((hello) => hello.nodeId);
   }
 
-  connected(hello: Hello, dialled?: Address): void {
+  connected(greeting: Hello, dialled?: Address): void {
+    const hello = currentHello(greeting, this.#connected.get(greeting.nodeId));
     this.#connected.set(hello.nodeId, hello);
     if (dialled !== undefined) this.#reachedAt.set(hello.nodeId, dialled);
     this.#refusals.clear();
@@ -604,6 +605,15 @@ export class Membership {
     this.#dialled.add(address);
     this.#options.env.network.dial(address);
   }
+}
+
+/**
+ * The hello of a peer's second connection may have been written before the peer joined, and arrive after its
+ * announcement on the first. A data directory never leaves its cluster, so the known membership stays.
+ */
+function currentHello(hello: Hello, known: Hello | undefined): Hello {
+  if (known?.instanceId !== hello.instanceId || known.clusterId === null || hello.clusterId !== null) return hello;
+  return { ...hello, clusterId: known.clusterId, joining: known.joining, empty: false };
 }
 
 /** Refusals that a retry does not change. */

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { must } from '../../../../src/base/assert.ts';
+import { replacementId } from '../../../../src/node/core/membership/member-id.ts';
 import { Membership } from '../../../../src/node/core/membership/membership.ts';
 import type { RosterMember } from '../../../../src/protocol/api/cluster.ts';
 import type { NodeConfig } from '../../../../src/protocol/interfaces/env.ts';
@@ -366,4 +367,17 @@ describe('a voter is found at the address', () => {
     expect(addressOf(voter, 'n3')).toEqual(['there:n3', 'there:n3']);
     expect(voter.fakes.network.dialled).not.toContain('0.0.0.0:7070');
   });
+});
+
+test('a replacement stays reachable when an older hello arrives after its announcement', () => {
+  const leader = new Member('n1');
+  leader.meet('n2', 'n3');
+  leader.membership.disconnected('n3');
+  const joining = helloOf({ nodeId: 'n3', instanceId: OTHER, joining: true, empty: false });
+  const memberId = replacementId('n3', OTHER);
+  leader.membership.connected(joining);
+  expect(leader.membership.reaches(memberId)).toBe(false);
+  leader.membership.peerEnlisted(memberId, leader.formation.clusterId);
+  leader.membership.connected(joining, 'there:n3');
+  expect(leader.membership.reaches(memberId)).toBe(true);
 });
