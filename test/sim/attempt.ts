@@ -38,7 +38,7 @@ export interface JobModel {
   readonly failureChance?: number;
   /** The error of its poison points, in place of the usual one. */
   readonly poisonError?: string;
-  /** Its answers lack the paths of `result`, except those of these points. Absent: it has no `result`. */
+  /** The points whose answers have a path of `result`. Absent if the job has no `result`. */
   readonly pointsWithPath?: readonly Point[];
 }
 

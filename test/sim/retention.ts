@@ -2,7 +2,7 @@
  * Checks which finished job is evicted when a namespace has too many. namespace-client.ts checks the shares.
  *
  * Invariants: no limit exceeds what the version in effect can store · a job that can be retried is evicted only if no
- * job is left that nobody needs, or if the needed ones are more than half.
+ * other job can be evicted, or if the protected jobs are more than half.
  */
 import type { JobId } from '../../src/base/types.ts';
 import type { JobView } from '../../src/state/model/views.ts';

@@ -23,7 +23,7 @@ export function markStreamReader(master: object): void {
   if (READS_STREAM in master) master[READS_STREAM] = true;
 }
 
-/** Whether the result lacks rows that nobody has asked to drop. `late` or a stream asks to drop the late ones. */
+/** Whether rows without a time were dropped. Late rows do not count, since only `late` or a stream drops them. */
 export function hasLostRows(dropped: DroppedRows | undefined): boolean {
   return dropped !== undefined && dropped.untimed > 0;
 }

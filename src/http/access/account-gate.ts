@@ -144,7 +144,7 @@ function ensureToken(): string {
   }
 }
 
-/** Of the nodes that start together, the first link wins, and none reads a partial file. */
+/** Creates the token file by a hard link, so concurrent nodes share one token and never read a partial file. */
 function createToken(path: string): void {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const draft = `${path}.${randomBytes(8).toString('hex')}`;
