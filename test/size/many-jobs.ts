@@ -70,7 +70,8 @@ try {
   assert(ended.every(({ succeeded }) => succeeded));
   await printMemory('after the jobs');
   const results = await timed('their results', () => Promise.all(jobs.map(({ id }) => client.results.load(id))));
-  for (const [point, table] of results.entries()) assert.deepEqual([...(table.getChild('n') ?? [])], [point * point]);
+  for (const [point, table] of results.entries())
+    assert.deepEqual(Array.from(table.getChild('n') ?? [], Number), [point * point]);
 
   writeFileSync(fix, '');
   await client.retry(backfill.id);
