@@ -11,13 +11,21 @@ import type { RangeJson } from '../../protocol/api/jobs.ts';
 import { type CompareRequest, type ComparisonJson, hasEffects } from '../../protocol/api/reuse.ts';
 import { maySpanHoles } from '../../state/model/done-gaps.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
-import type { AbsentRows, JobSpec, RowTable } from '../../state/model/job-types.ts';
+import type { AbsentRows, JobSpec } from '../../state/model/job-types.ts';
 import { hasRowsLeft } from '../../state/model/reuse.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { digestAnswers } from './answer-digest.ts';
 import { changeOfColumns, formerTextColumns, listed, unpairedColumns } from './column-changes.ts';
 import { NO_ROW } from './match-rows.ts';
-import { digesterFor, matchTables, type NewRows, type Readable, runSteps, type StoredTable } from './match-tables.ts';
+import {
+  digesterFor,
+  type JobTable,
+  matchTables,
+  type NewRows,
+  type Readable,
+  runSteps,
+  type StoredTable,
+} from './match-tables.ts';
 import { type Calls, differenceOf, type Matched } from './reuse-plan.ts';
 import { type Reused, reuseRows } from './reused-outputs.ts';
 import type { RowDigester } from './row-digests.ts';
@@ -113,8 +121,10 @@ export function callsOf(spec: JobSpec): Calls {
   return { hasKeys, rowsPerKey };
 }
 
-export function tableOf({ input, files }: JobSpec): RowTable {
-  return { input: must(input, 'only a job with an input is compared'), files: files ?? null };
+export function tableOf({ input, files, keepsKeyOrder }: JobSpec): JobTable {
+  // Both came with format 14.
+  const knowsKeys = keepsKeyOrder === true;
+  return { input: must(input, 'only a job with an input is compared'), files: files ?? null, knowsKeys };
 }
 
 function storedTableOf({ job, blobStore }: EarlierJob): StoredTable {

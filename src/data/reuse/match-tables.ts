@@ -27,7 +27,12 @@ const SAMPLE_ROWS = 1_000;
 
 export type Readable = Pick<ReplicatedBlobStore, 'open'>;
 
-export interface StoredTable extends RowTable {
+export interface JobTable extends RowTable {
+  /** True if the job's code could tell a null from a missing key. */
+  readonly knowsKeys?: boolean;
+}
+
+export interface StoredTable extends JobTable {
   readonly blobStore: Readable;
 }
 
@@ -59,7 +64,7 @@ export async function digesterFor(earlier: StoredTable, rows: NewRows): Promise<
   const key = randomFillSync(new Int32Array(DIGEST_WORDS));
   const samples =
     rows.loose === true ? await Promise.all([sampleOf(earlier, rows.signal), sampleOf(rows, rows.signal)]) : null;
-  return new RowDigester(schemas, key, samples);
+  return new RowDigester(schemas, key, samples, earlier.knowsKeys);
 }
 
 async function sampleOf({ blobStore, input: handle }: Input, signal: AbortSignal): Promise<RecordBatch | undefined> {

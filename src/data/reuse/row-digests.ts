@@ -19,6 +19,7 @@ import { hasWrittenJson, hasWrittenNumbers } from '../text/as-written.ts';
 import { cellWriter } from '../text/csv-writer.ts';
 import { columnsOf, type Schemas } from './column-changes.ts';
 import { isIsoDate, looseText } from './loose-text.ts';
+import { marksKeys, nullKeysOf } from './null-keys.ts';
 
 export const DIGEST_WORDS = 4;
 
@@ -42,6 +43,7 @@ interface PairedColumn {
 export class RowDigester {
   readonly schemas: Schemas;
   readonly #key: Int32Array;
+  readonly #comparesNulls: boolean;
   /** The columns in tag order, keyed as in `columnsOf`. */
   readonly #columns = new Map<string, PairedColumn>();
 
@@ -49,9 +51,16 @@ export class RowDigester {
    * @param key DIGEST_WORDS random words
    * @param samples the first rows of both tables. If given, the comparison is loose: it ignores spelling, and columns
    *   that only one table has.
+   * @param knowsKeys a null differs from a missing key. Formats up to 13 have stored both alike.
    */
-  constructor(schemas: Schemas, key: Int32Array, samples: readonly (RecordBatch | undefined)[] | null) {
+  constructor(
+    schemas: Schemas,
+    key: Int32Array,
+    samples: readonly (RecordBatch | undefined)[] | null,
+    knowsKeys = false,
+  ) {
     const isLoose = samples !== null;
+    this.#comparesNulls = knowsKeys && !isLoose && schemas.some(marksKeys);
     this.schemas = schemas;
     this.#key = key;
     const [old, now] = [columnsOf(schemas[0]), columnsOf(schemas[1])];
@@ -82,6 +91,7 @@ export class RowDigester {
       if (column !== undefined) addColumn(states, rows, paired, column);
     }
     if (files !== null) addBytes(states, rows, this.#columns.size, files);
+    if (this.#comparesNulls) addBytes(states, rows, this.#columns.size + 1, nullKeysOf(batch));
     return states;
   }
 
@@ -101,6 +111,7 @@ export class RowDigester {
           if (equal[row] === 1 && oneAt(row) !== otherAt(row)) equal[row] = 0;
       }
     }
+    if (this.#comparesNulls) compareBytes(equal, nullKeysOf(before.batch), nullKeysOf(after.batch));
     if (before.files !== null && after.files !== null) compareBytes(equal, before.files, after.files);
     else if (before.files !== after.files) equal.fill(0);
     return equal;

@@ -5,15 +5,14 @@
 import type { Schema } from 'apache-arrow';
 import type { Point, Range } from '../../base/types.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
-import type { RowTable } from '../../state/model/job-types.ts';
 import { absentRowCount } from '../../state/model/named-run.ts';
 import { type EarlierJob, tableOf } from './comparison.ts';
-import { schemaOf } from './match-tables.ts';
+import { type JobTable, schemaOf } from './match-tables.ts';
 import type { EarlierAnswers } from './reused-outputs.ts';
 import { BEGUN, DONE, LEFT, rowStates, UNCERTAIN } from './row-states.ts';
 
 /** A table, with the range of points that its rows have in the run. */
-export interface PlacedTable extends RowTable, Range {
+export interface PlacedTable extends JobTable, Range {
   readonly schema: Schema;
 }
 

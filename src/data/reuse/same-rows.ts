@@ -15,7 +15,7 @@ export async function haveSameRows(blobStore: Readable, one: Handle, other: Hand
 
 async function digestOf(blobStore: Readable, { hash, bytes }: Handle, key: Int32Array): Promise<string> {
   const file = await arrowFileOf(await blobStore.open(hash, bytes));
-  const digester = new RowDigester([file.schema, file.schema], key, null);
+  const digester = new RowDigester([file.schema, file.schema], key, null, true);
   const digest = createHash('sha256');
   for await (const batch of file.batches())
     digest.update(digester.digests({ batch, files: null }, new Uint8Array(batch.numRows)));
