@@ -17,7 +17,7 @@ export const FORMAT_MIN = 1;
 export const SINCE = {
   /** Plans of the job type `query` in DuckDB's own dialect. Workers and Masters of 0.7.0 refuse them. */
   queryDialect: 14,
-  /** Datasets mark the keys that some JSON objects lack, and mixed columns of sheets. 0.7.0 reads nulls and text. */
+  /** Datasets and streams mark missing keys, and datasets the mixed columns of sheets. 0.7.0 reads nulls and text. */
   markedValues: 14,
   /** A sample of waits has the time of set-ups. A leader of 0.7.0 gets the sample without it. */
   setUpTimes: 14,

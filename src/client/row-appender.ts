@@ -19,9 +19,11 @@ import { typeText } from '../data/arrow/column-type.ts';
 import { plainBatch } from '../data/arrow/plain-columns.ts';
 import { bytesOf } from '../data/arrow/sources.ts';
 import { checkSchema, nullableSchema, plainSchema } from '../data/arrow/table-schema.ts';
+import { withoutExact } from '../data/rows/exact-rows.ts';
+import { withKeysFrom, withOneSchema } from '../data/rows/key-lists.ts';
 import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { AppendJson } from '../protocol/api/streams.ts';
-import { tableOf } from './plain-table.ts';
+import { tableWithKeys } from './given-keys.ts';
 import { isMisfit, StreamProducer } from './stream-producer.ts';
 import type { Columns } from './table-like.ts';
 import { asPolarisError } from './transport/answers.ts';
@@ -50,7 +52,7 @@ export class RowAppender {
   /** @throws PolarisError BAD_DATA, OVERLOADED, and what the cluster answers */
   async append(stream: string, given: Table | Columns): Promise<AppendJson> {
     // Nothing is awaited before the rows are queued, so no call overtakes another.
-    const table = tableOf(given);
+    const table = tableWithKeys(given);
     const schema = nullableSchema(plainSchema(table.schema));
     checkSchema(schema);
     // An empty batch of apache-arrow may lack its columns.
@@ -117,11 +119,11 @@ function sharesOf(answer: AppendJson, part: readonly Rows[]): AppendJson[] {
 
 /**
  * Gives all batches one schema. A missing or all-null column takes its type from the other batches. Returns null if the
- * types conflict.
+ * types conflict. Each row keeps its keys.
  */
 function withCommonColumns(batches: readonly RecordBatch[]): RecordBatch[] | null {
   const fields = new Map<string, { readonly field: Field; readonly hasValues: boolean }>();
-  for (const { schema, data } of batches) {
+  for (const { schema, data } of batches.map(withoutExact)) {
     for (const [at, field] of schema.fields.entries()) {
       const [known, hasValues] = [fields.get(field.name), !isAllNull(data.children[at]!)];
       if (known === undefined || (hasValues && !known.hasValues)) fields.set(field.name, { field, hasValues });
@@ -129,15 +131,17 @@ function withCommonColumns(batches: readonly RecordBatch[]): RecordBatch[] | nul
     }
   }
   const common = new Schema(Array.from(fields.values(), ({ field }) => field));
-  return batches.map(({ schema, data, numRows }) => {
+  const widened = batches.map((batch) => {
+    const { schema, data, numRows } = batch;
     const own = new Map(schema.fields.map(({ name }, at) => [name, data.children[at]]));
     const columns = common.fields.map(({ name, type }) => {
       const column = own.get(name);
       const fits = column !== undefined && (!isAllNull(column) || typeText(column.type) === typeText(type));
       return fits ? column : dataOf(type, new Array<null>(numRows).fill(null));
     });
-    return batchOf(common, columns, numRows);
+    return withKeysFrom(batch, batchOf(common, columns, numRows));
   });
+  return withOneSchema(widened);
 }
 
 function isAllNull({ nullCount, length }: Data): boolean {

@@ -34,7 +34,7 @@ export interface RetentionChanges {
 
 export interface StreamChanges extends RetentionChanges {
   /**
-   * Columns to add, which are null in earlier rows, or to widen: numbers to `float64`, numbers and booleans to `utf8`.
+   * Columns to add, which earlier rows lack, or to widen: numbers to `float64`, numbers and booleans to `utf8`.
    */
   readonly addColumns?: readonly Pick<ColumnChangeJson, 'name' | 'type'>[];
 }

@@ -1,14 +1,21 @@
 /**
  * Applies a stream's later column changes to stored rows: added columns are null, and widened ones are converted.
  *
+ * Only some blobs of a stream have EXACT_COLUMN. A rule for it gives it to all, as the last column, or takes it from all.
+ * With it, code does not get the key of an added column in an earlier row.
+ *
  * Invariant: rows of any age have the same schema under the same rules.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { type Data, DataType, Field, type RecordBatch, Schema } from 'apache-arrow';
+import { EXACT_COLUMN } from '../base/tables/exact-column.ts';
 import type { ColumnRule, ColumnType } from '../state/model/stream-types.ts';
 import { batchOf, mapValues, nullColumn } from './arrow/column-builder.ts';
 import { typeText } from './arrow/column-type.ts';
 import type { BatchSource } from './arrow/sources.ts';
+import { hasExactColumn, withExactColumn, withoutExact, withoutExactColumn } from './rows/exact-rows.ts';
+import { withKeysFrom } from './rows/key-lists.ts';
 import { cellDataType } from './text/text-cells.ts';
 
 const CONVERSIONS = { int64: BigInt, float64: Number, bool: Boolean, utf8: String } as const;
@@ -32,7 +39,8 @@ export function schemaWithRules({ fields }: Schema, rules: readonly ColumnRule[]
     if (type === null) byName.delete(name);
     else byName.set(name, new Field(name, cellDataType(type), true));
   }
-  return new Schema([...byName.values()]);
+  const schema = new Schema([...byName.values()]);
+  return hasExactColumn(schema) ? withExactColumn(withoutExactColumn(schema)) : schema;
 }
 
 export async function* withColumnRules(batches: BatchSource, rules: readonly ColumnRule[] = []): BatchSource {
@@ -40,7 +48,14 @@ export async function* withColumnRules(batches: BatchSource, rules: readonly Col
   for await (const batch of batches) yield batchWithRules(batch, rules);
 }
 
-function batchWithRules({ schema: stored, data, numRows }: RecordBatch, rules: readonly ColumnRule[]): RecordBatch {
+function batchWithRules(stored: RecordBatch, rules: readonly ColumnRule[]): RecordBatch {
+  const changed = converted(stored, rules);
+  if (!rules.some(({ name, type }) => name === EXACT_COLUMN && type !== null)) return changed;
+  const [before, after] = [withoutExact(stored), withoutExact(changed)];
+  return isDeepStrictEqual(before.schema.names, after.schema.names) ? changed : withKeysFrom(stored, after);
+}
+
+function converted({ schema: stored, data, numRows }: RecordBatch, rules: readonly ColumnRule[]): RecordBatch {
   const schema = schemaWithRules(stored, rules);
   const types = new Map(rules.map(({ name, type }) => [name, type]));
   const byName = new Map(stored.fields.map(({ name }, at) => [name, data.children[at]]));

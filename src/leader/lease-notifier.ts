@@ -30,7 +30,7 @@ import { COLUMN_NAME_BYTES_MAX } from '../state/model/stream-types.ts';
 import type { JobView, StateView, Task } from '../state/model/views.ts';
 import { hasBadRows } from '../state/model/width.ts';
 import { qualified } from '../state/namespaces/namespace.ts';
-import { rulesOfTask } from '../state/streams/column-rules.ts';
+import { keyListRules, rulesOfTask } from '../state/streams/column-rules.ts';
 import { slicesOf } from '../state/streams/slices.ts';
 import type { FleetPace, GapOf } from './fleet-pace.ts';
 import type { Session } from './session-table.ts';
@@ -217,15 +217,20 @@ export function orderBytes({ spec }: JobView): number {
   return 3 * spec.metadata.length + tableBytes + KEPT_KEYS_BYTES * (spec.reuses?.keys.length ?? 0);
 }
 
-/** Returns where the task's remaining input rows are stored; null if its job does not read a stream. */
+/**
+ * Returns where the task's remaining input rows are stored; null if its job does not read a stream.
+ * @param namespace qualifies the stream's name in `table`. The view of one namespace needs DEFAULT_NAMESPACE.
+ */
 export function streamRowsFor(
   table: StateView,
   { spec }: JobView,
   { cursor, end }: Task,
+  namespace = spec.namespace,
 ): Pick<TaskOrder, 'slices' | 'columns'> | null {
   if (spec.stream === undefined || spec.inputName === null) return null;
-  const stream = table.stream(qualified(spec.namespace, spec.inputName));
-  const columns = rulesOfTask(stream?.columnChanges ?? [], spec.columnChangeCount ?? 0, end);
+  const stream = table.stream(qualified(namespace, spec.inputName));
+  const changes = rulesOfTask(stream?.columnChanges ?? [], spec.columnChangeCount ?? 0, end);
+  const columns = [...changes, ...keyListRules(spec, table.protocol)];
   return { slices: slicesOf(stream?.chunks ?? [], { start: cursor, end }), ...(columns.length > 0 && { columns }) };
 }
 

@@ -61,7 +61,7 @@ test('open jobs go on when columns are added and widened, and a new job gets all
 
   const rows = ['{"key":"a","time":0,"value":1', '{"key":"a","time":1,"value":2.5'];
   expect(await printed(early.id)).toEqual([`${rows[0]}}`, `${rows[1]}}`]);
-  expect(await printed(late.id)).toEqual([`${rows[0]},"coupon":null}`, `${rows[1]},"coupon":"spring"}`]);
+  expect(await printed(late.id)).toEqual([`${rows[0]}}`, `${rows[1]},"coupon":"spring"}`]);
   await client.wait(sums.id);
   expect((await client.results.load(sums.id)).get(0)?.sum).toBe(3.5);
 });

@@ -4,6 +4,7 @@
  * or is refused with its place (docs/reference/values.md). The receiver reports a value as its text of `inspect`, which
  * shows types, holes and the order of keys.
  */
+
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -21,6 +22,7 @@ import { runJobType } from '../../src/client/testing/index.ts';
 import { bytesOf } from '../../src/data/arrow/sources.ts';
 import { type JobJson, runner, type TaskContext } from '../../src/index.ts';
 import { MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
+import { MERGED_MIN } from '../../src/state/streams/merge-plan.ts';
 import { project } from '../client/code-project.ts';
 import { value } from '../data/plain-values.ts';
 import { needs } from '../support/needs.ts';
@@ -93,8 +95,6 @@ const RULES = {
       converted(one, (part) => without(part, undefined)),
       asCell,
     ),
-  // The objects of a column share their keys.
-  stream: (one: unknown) => converted(one, (part) => without(asCell(part), null)),
 };
 
 function asCell(part: unknown): unknown {
@@ -277,7 +277,7 @@ test('a stored table and a stream', async () => {
   expect(await client.store('none', [])).toMatchObject({ handle: { rows: 0 } });
   const code = reportsRow();
   expectSame('table', (await reported(await client.submit({ code, input: 'values' })))[0], row, 'table');
-  expectSame('stream', (await reported(await client.submit({ code, input: 'appended' })))[0], row, 'stream');
+  expectSame('table', (await reported(await client.submit({ code, input: 'appended' })))[0], row, 'stream');
 });
 
 const SPARSE = [
@@ -286,7 +286,20 @@ const SPARSE = [
   { id: 2, a: 5, o: { z: true } },
 ];
 
-test.each(['a file', 'several files', 'a mixed column', 'stored rows', 'a result', 'a mixed result'])(
+/** Returns the name of a result with these rows. */
+async function resultWith(rows: readonly object[]): Promise<string> {
+  const { client } = cluster();
+  const code = jobType(`export class Source {
+    async work(task) {
+      for await (const point of task.points()) await task.emit(${JSON.stringify(rows)}[point]);
+    }
+  }`);
+  return `${(await client.wait((await client.submit({ code, start: 0, end: rows.length })).id)).id}.result`;
+}
+
+const SOURCES = ['a file', 'several files', 'a mixed column', 'stored rows', 'a result', 'a mixed result'];
+
+test.each([...SOURCES, 'appended rows', 'appended lines'])(
   'code, programs and requests get the JSON of %s',
   async (kind) => {
     const { client } = cluster();
@@ -299,14 +312,13 @@ test.each(['a file', 'several files', 'a mixed column', 'stored rows', 'a result
       const table = await bytesOf((await joinFiles(files, {}, null)).read());
       await client.datasets.put('rows', table, { contentType: MEDIA_TYPES.arrow });
     } else if (kind.endsWith('result')) {
-      const code = jobType(`export class Source {
-        async work(task) {
-          for await (const point of task.points()) await task.emit(${JSON.stringify(rows)}[point]);
-        }
-      }`);
-      input = `${(await client.wait((await client.submit({ code, start: 0, end: rows.length })).id)).id}.result`;
+      input = await resultWith(rows);
     } else if (kind === 'stored rows') {
       await client.store('rows', rows);
+    } else if (kind.startsWith('appended')) {
+      if (kind === 'appended rows') await client.streams.append('rows', rows);
+      else await client.streams.appendFile('rows', Buffer.from(lines.join('\n')), { contentType: MEDIA_TYPES.jsonl });
+      await client.streams.seal('rows');
     } else {
       const options = { contentType: MEDIA_TYPES.jsonl, asWritten: kind === 'a mixed column' };
       await client.datasets.put('rows', Buffer.from(lines.join('\n')), options);
@@ -334,6 +346,58 @@ test.each(['a file', 'several files', 'a mixed column', 'stored rows', 'a result
     expect(printed.sort()).toEqual(lines.toSorted());
   },
 );
+
+test('a job over a stream gets the keys of each append, also after a merge and a new column', async () => {
+  const { client } = cluster();
+  const { streams } = client;
+  const asLines = (rows: object[]) => Buffer.from(rows.map((row) => JSON.stringify(row)).join('\n'));
+  const rows: object[] = [{ id: 0, count: 2, o: { x: 1, y: 2 } }];
+  await streams.append('rows', rows);
+  const early = await client.submit({ code: reportsRow(), input: 'rows' });
+  for (let id = 1; id <= 2 * MERGED_MIN; id++) {
+    const row = [{ id, count: null, o: null }, { id }, { id, count: 3, o: { y: null } }][id % 3]!;
+    rows.push(row);
+    if (id % 2 === 0) await streams.appendFile('rows', asLines([row]), { contentType: MEDIA_TYPES.jsonl });
+    else await streams.append('rows', [row]);
+  }
+  await streams.appendFile('rows', Buffer.from('id\n50\n'), { contentType: MEDIA_TYPES.csv });
+  const together = [{ id: 51, count: null }, { id: 52 }];
+  await Promise.all(together.map((row) => streams.append('rows', [row])));
+  rows.push({ id: 50 }, ...together);
+  await streams.set('rows', { addColumns: [{ name: 'region', type: 'utf8' }] });
+  await streams.append('rows', [{ id: 53, region: 'eu' }]);
+  const storedBytes = async () => (await streams.info('rows')).bytes;
+  await streams.seal('rows');
+  expect(show(await reported(early))).toBe(show([...rows, { id: 53 }]));
+
+  await expect.poll(storedBytes, { timeout: 60_000 }).toBeLessThan(10_000);
+  rows.push({ id: 53, region: 'eu' });
+  expect(show(await reported(await client.submit({ code: reportsRow(), input: 'rows' })))).toBe(show(rows));
+  const code = jobType(`export class Probe {
+    async work(task) {
+      for await (const point of task.points()) for (const row of await task.table('rows')) await task.emit({ got: packed(row) });
+    }
+  }
+  export class Sender {
+    broadcastTables() {
+      return { rows: 'rows' };
+    }
+  }`);
+  expect(show(await reported(await client.submit({ code, start: 0, end: 1 })))).toBe(show(rows));
+  for await (const { batch } of streams.read('rows'))
+    expect(batch.schema.names).toEqual(['id', 'count', 'o', 'region']);
+});
+
+test('polarisd/testing gives the rows of an input with their keys', async () => {
+  const got: unknown[] = [];
+  class Client {
+    async work(task: TaskContext) {
+      for await (const { row } of task.rows()) got.push(row);
+    }
+  }
+  await runJobType(Client, { input: SPARSE });
+  expect(show(got)).toBe(show(SPARSE));
+});
 
 test('a program gets a mixed result with a missing key as text, CSV and arguments', async () => {
   const { client } = cluster();
@@ -368,11 +432,17 @@ test('an undefined field of a stored row is missing, and a download has null for
   expect([...table.getChild('a')!]).toEqual([null, 2n, null]);
 });
 
-test.each([true, false])('a runner gets the rows of JSON with asWritten %s', async (asWritten) => {
+test.each(['a file', 'a mixed column', 'a stream', 'a mixed result'])('a runner gets the rows of %s', async (kind) => {
   const { client, url, namespace } = cluster();
+  const asWritten = kind.startsWith('a mixed');
   const rows = asWritten ? [{ v: 5 }, { v: '5' }, { v: null }, {}] : SPARSE;
   const lines = rows.map((row) => JSON.stringify(row)).join('\n');
-  await client.datasets.put('rows', Buffer.from(lines), { contentType: MEDIA_TYPES.jsonl, asWritten });
+  let input = 'rows';
+  if (kind === 'a stream') {
+    await client.streams.append(input, rows);
+    await client.streams.seal(input);
+  } else if (kind === 'a mixed result') input = await resultWith(rows);
+  else await client.datasets.put(input, Buffer.from(lines), { contentType: MEDIA_TYPES.jsonl, asWritten });
   const got: unknown[] = [];
   const names = new Set<unknown>();
   const plain = async (task: TaskContext) => {
@@ -386,7 +456,10 @@ test.each([true, false])('a runner gets the rows of JSON with asWritten %s', asy
   try {
     const offered = async () => (await client.workers()).flatMap(({ jobTypes }) => jobTypes);
     await expect.poll(offered, { timeout: 60_000 }).toEqual(expect.arrayContaining(['plain', 'arrow']));
-    for (const name of ['plain', 'arrow']) await client.wait((await client.submit({ name, input: 'rows' })).id);
+    for (const name of ['plain', 'arrow']) {
+      const { state, reason } = await client.wait((await client.submit({ name, input })).id);
+      expect(state, reason ?? '').toBe('done');
+    }
   } finally {
     stop.abort();
     await running;

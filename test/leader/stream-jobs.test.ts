@@ -41,13 +41,16 @@ function widen(bench: LeaderBench): void {
   bench.run();
 }
 
+/** The job does not ask for workers of version 14. */
+const WITHOUT_KEY_LISTS = { name: 'polaris.exact', type: null };
+
 test('a task ends where a column was widened, and only the later one gets the new type', () => {
   const bench = streaming();
   widen(bench);
   const orders = bench.take('leases').flatMap(({ orders }) => orders);
   expect(orders.map(({ start, end, columns }) => [start, end, columns])).toEqual([
-    [0, 2, undefined],
-    [2, 4, [{ name: 'n', type: 'float64' }]],
+    [0, 2, [WITHOUT_KEY_LISTS]],
+    [2, 4, [{ name: 'n', type: 'float64' }, WITHOUT_KEY_LISTS]],
   ]);
 });
 

@@ -6,6 +6,8 @@
  * what the state machine remembers of them.
  */
 
+import { SINCE } from '../../src/base/protocol.ts';
+import { EXACT_COLUMN } from '../../src/base/tables/exact-column.ts';
 import type { BlobHash } from '../../src/base/tables/handle.ts';
 import type { JobId, Point, Range } from '../../src/base/types.ts';
 import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
@@ -58,8 +60,14 @@ export class StreamChecker {
     expectThat(reached === end, () => `the order ${epoch} of job ${job} lacks the blob of row ${reached}`);
     const isMixed = new Set(slices.map(({ handle }) => handle.schema)).size > 1;
     expectThat(
-      !isMixed || columns !== undefined,
+      !isMixed || columns?.some(({ name }) => name !== EXACT_COLUMN) === true,
       () => `the order ${epoch} of job ${job} has blobs with different columns, and no rules`,
+    );
+    const listsKeys = columns?.some(({ name, type }) => name === EXACT_COLUMN && type !== null) === true;
+    const spec = this.#auditor.table.job(job)?.spec;
+    expectThat(
+      !listsKeys || spec === undefined || (spec.workerProtocol ?? 0) >= SINCE.markedValues,
+      () => `the order ${epoch} of job ${job} lists keys, which a worker of 0.7.0 would show as a column`,
     );
   }
 

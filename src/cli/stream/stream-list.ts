@@ -61,7 +61,7 @@ export const streamVerbs: readonly CliCommand[] = [
     },
     examples: [
       ['$0 stream set log --max-age 7d --max-bytes 10e9', 'a week, and 10 GB at most'],
-      ['$0 stream set orders --add-column coupon:utf8', 'a column that is null in earlier rows'],
+      ['$0 stream set orders --add-column coupon:utf8', 'a column that earlier rows lack'],
     ],
     ask(client, name, args) {
       const maxAgeMs = limitOf(args, 'max-age', () => durationOf(args, 'max-age'));

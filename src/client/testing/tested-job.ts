@@ -96,7 +96,7 @@ export async function tableOf(input: TestedJob['input']): Promise<Table | null> 
   if (!isRows(input)) return input;
   if (input.length === 0) throw new PolarisError('BAD_DATA', 'the input has no row');
   const columns = copyOfColumns(input);
-  return (await import('../plain-table.ts')).tableOf(columns);
+  return (await import('../given-keys.ts')).tableWithKeys(columns);
 }
 
 function isRows(input: Table | readonly Row[]): input is readonly Row[] {

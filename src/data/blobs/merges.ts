@@ -19,15 +19,18 @@ import {
 } from '../../state/job/output-merge-plan.ts';
 import type { LogChunk } from '../../state/model/partition-types.ts';
 import { FOR_OUTPUTS, hasCause } from '../../state/model/reasons.ts';
-import type { StreamView } from '../../state/model/stream-types.ts';
+import type { Slice, StreamView } from '../../state/model/stream-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { nextLogMerge } from '../../state/partitions/log-merge-plan.ts';
+import { WITH_KEY_LISTS } from '../../state/streams/column-rules.ts';
 import { nextMerge } from '../../state/streams/merge-plan.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
 import type { BatchSource } from '../arrow/sources.ts';
+import { openWithRetry } from './blob-retry.ts';
 import { mergedOutputs } from './merged-outputs.ts';
 import type { Pack, PackSchedulerOptions } from './pack-scheduler.ts';
 import type { BlobSource } from './replicated-blob-store.ts';
+import { arrowFileOf } from './stored-table.ts';
 import { batchesOf } from './task-blobs.ts';
 
 export interface Merge {
@@ -77,13 +80,30 @@ function* mergeOfStream(table: StateView, { name, id, chunks, jobs }: StreamView
   if (range === null) return;
   const slices = slicesOf(chunks, range);
   yield {
-    async *rows(blobStore, signal) {
-      for (const { handle, offset, start, end } of slices) {
-        yield* batchesOf(blobStore, { handle, start: offset, end: offset + end - start }, signal);
-      }
+    rows: (blobStore, signal) => rowsOfSlices(blobStore, slices, signal),
+    change: ({ handle, stamp }) => {
+      const merged = { ...handle, schema: slices[0]!.handle.schema };
+      return { kind: 'merge-chunks', name, stream: id, ...range, handle: merged, stamp };
     },
-    change: (stored) => ({ kind: 'merge-chunks', name, stream: id, ...range, ...stored }),
   };
+}
+
+/** If one of the blobs lists the keys of its rows, all rows get that column. */
+async function* rowsOfSlices(blobStore: BlobSource, slices: readonly Slice[], signal: AbortSignal): BatchSource {
+  const [{ withColumnRules }, { hasExactColumn }] = await Promise.all([
+    import('../changed-columns.ts'),
+    import('../rows/exact-rows.ts'),
+  ]);
+  let listsKeys = false;
+  for (const { handle } of slices) {
+    listsKeys ||= hasExactColumn(
+      (await arrowFileOf(await openWithRetry(blobStore, handle.hash, signal, handle.bytes))).schema,
+    );
+  }
+  for (const { handle, offset, start, end } of slices) {
+    const stored = batchesOf(blobStore, { handle, start: offset, end: offset + end - start }, signal);
+    yield* withColumnRules(stored, listsKeys ? [WITH_KEY_LISTS] : []);
+  }
 }
 
 function* mergeOfOutputs(job: JobView, joinsFrom: number, uncollected?: readonly Range[]): Generator<Merge> {

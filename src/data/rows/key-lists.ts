@@ -1,12 +1,15 @@
 /**
  * Records which keys each JSON object had, for a table whose nulls do not tell (text/key-counts.ts).
  */
-import { type DataType, type RecordBatch, Utf8 } from 'apache-arrow';
-import { batchOf, nullColumn } from '../arrow/column-builder.ts';
-import { elementOf, fieldsOf, kindOf } from '../arrow/column-type.ts';
+
+import { type DataType, type RecordBatch, type Schema, Utf8 } from 'apache-arrow';
+import { EXACT_COLUMN } from '../../base/tables/exact-column.ts';
+import { batchOf, columnsIn, nullColumn } from '../arrow/column-builder.ts';
+import { elementOf, fieldsOf, kindOf, typeText } from '../arrow/column-type.ts';
+import { isOptional } from '../text/as-written.ts';
 import { entriesOf, isObject, type Json, type JsonObject } from '../text/json-parser.ts';
 import type { Row } from '../text/row-chunks.ts';
-import { withExactColumn, withSources } from './exact-rows.ts';
+import { hasExactColumn, withExactColumn, withoutExact, withSources } from './exact-rows.ts';
 import { hasFields, rowReader } from './input-values.ts';
 import { IN_COLUMN } from './tagged-json.ts';
 
@@ -37,6 +40,33 @@ function outlineFor(type: DataType): (json: Json) => unknown {
   return (json) => (Array.isArray(json) ? json.map(outline) : IN_COLUMN);
 }
 
+/** Appends EXACT_COLUMN to `fitted`, which has the rows of `own` in other columns. The rows keep their keys. */
+export function withKeysFrom(own: RecordBatch, fitted: RecordBatch): RecordBatch {
+  const listed = withKeyLists(fitted, null);
+  return hasKeyLists(own) || mayLackKeys(own.schema, fitted.schema) ? withKeysOf(own, listed, []) : listed;
+}
+
+/** Returns true if rows with the columns `own` may lack a key that the columns `common` have. */
+export function mayLackKeys(own: Schema, common: Schema): boolean {
+  const fields = new Map(own.fields.map((field) => [field.name, field]));
+  return common.fields.some(({ name, type }) => {
+    const field = fields.get(name);
+    if (field === undefined || isOptional(field)) return true;
+    return fieldsOf(type).length > 0 && typeText(type) !== typeText(field.type);
+  });
+}
+
+/** Gives EXACT_COLUMN to all these batches if one needs it, and otherwise to none. Their other columns are the same. */
+export function withOneSchema(batches: readonly RecordBatch[]): RecordBatch[] {
+  if (!batches.some(hasKeyLists)) return batches.map(withoutExact);
+  return batches.map((batch) => (hasExactColumn(batch.schema) ? batch : withKeyLists(batch, null)));
+}
+
+/** Returns true if EXACT_COLUMN has a value for some row. */
+function hasKeyLists(batch: RecordBatch): boolean {
+  return columnsIn(batch).some(({ field, data }) => field.name === EXACT_COLUMN && data.nullCount < data.length);
+}
+
 /**
  * Fills EXACT_COLUMN of a table of several files with the keys that the rows have in their own file.
  * @param added the columns that each row gets from the path of its file
@@ -44,9 +74,11 @@ function outlineFor(type: DataType): (json: Json) => unknown {
 export function withKeysOf(own: RecordBatch, joined: RecordBatch, added: readonly string[]): RecordBatch {
   const read = rowReader(own);
   const fromPath = Object.fromEntries(added.map((name) => [name, IN_COLUMN]));
+  const names = new Set(joined.schema.names);
+  const kept = (at: number) => Object.fromEntries(Object.entries(read(at)).filter(([name]) => names.has(name)));
   return withSources(
     joined,
-    (at) => ({ ...(outlineOf(read(at)) as object), ...fromPath }),
+    (at) => ({ ...(outlineOf(kept(at)) as object), ...fromPath }),
     (columns) => columns,
   );
 }

@@ -9,6 +9,7 @@ import { className, classOf, hidesContent } from '../../base/collections/object-
 import { PolarisError } from '../../base/errors.ts';
 import { pauseText } from '../../base/failures/task-pause.ts';
 import { COLUMNS_MAX, ROW_VALUES_BYTES_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
+import { EXACT_COLUMN } from '../../base/tables/exact-column.ts';
 import { MIB } from '../../base/units.ts';
 import { isWellFormed } from '../../state/model/text.ts';
 import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
@@ -53,8 +54,7 @@ export const CLEARED_COLUMN = 'polaris.cleared';
 /** A hidden column of the rows that job code must get back as they were (original-rows.ts). */
 export const ORIGINAL_COLUMN = 'polaris.original';
 
-/** A hidden column of a result, with what the other columns do not give back to the next job (exact-rows.ts). */
-export const EXACT_COLUMN = 'polaris.exact';
+export { EXACT_COLUMN };
 
 /** Returns true for the columns of a result that are no part of its rows. */
 export function isHidden(name: string): boolean {

@@ -50,9 +50,9 @@ export interface Reading extends Omit<TableReading, 'types'> {
   readonly spellings?: PartSpellings | undefined;
   /** A column is text unless its type keeps the spelling of every value, and empty lines of CSV are skipped. */
   readonly asWritten?: boolean | undefined;
-  /** Whether marks record missing keys of JSON and mixed columns of sheets. The columns of a stream have no marks. */
+  /** Whether marks record missing keys of JSON and mixed columns of sheets. */
   readonly marksValues?: boolean | undefined;
-  /** The table is too large to be read again, so the first rows of JSON must not decide which keys may be missing. */
+  /** The first rows of JSON must not decide which keys may be missing: these are appended, or too many to read again. */
   readonly isReadOnce?: boolean;
   /** Whether a warning counts the empty lines. By default it does for a table that is read as written. */
   readonly countsEmptyLines?: boolean | undefined;

@@ -130,7 +130,7 @@ export async function* readJsonLines(
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten, optional);
     if (!asWritten && rounded.length === 0) rounded = roundedCells(chunk, types, asked);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
-    const hasAllKeys = isReadOnce && keys?.lacksKeys() === false;
+    const hasAllKeys = isReadOnce && keys?.size === columns.names.size && !keys.lacksKeys();
     for (let at = 0; at < chunk.length; at += rowsMax) {
       const rows = chunk.slice(at, at + rowsMax);
       const made = batch(columns, rows, reading);

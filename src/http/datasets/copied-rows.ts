@@ -7,6 +7,7 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
+
 import { createHash } from 'node:crypto';
 import { Schema } from 'apache-arrow';
 import type { Handle } from '../../base/tables/handle.ts';
@@ -19,6 +20,7 @@ import { typedBatch, withMixedValues } from '../../data/rows/shown-columns.ts';
 import type { ResultTableJson } from '../../protocol/api/datasets.ts';
 import type { ColumnRule, Slice } from '../../state/model/stream-types.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
+import { WITH_KEY_LISTS } from '../../state/streams/column-rules.ts';
 import type { DataContext, DataPlane } from '../request/context.ts';
 import { change, readTable } from '../request/node-calls.ts';
 import { commonReader, readPart, storeBatches } from './table-bytes.ts';
@@ -61,16 +63,19 @@ export function copyResult(context: DataContext, result: ResultTableJson, keepsM
   return copyOnce(context, name, result.handles, read);
 }
 
-/** Like `copyResult`, for some rows of a stream. */
+/** Like `copyResult`, for some rows of a stream. @param isExact the copy records the keys that a row lacks */
 export function copyStream(
   context: DataContext,
   slices: readonly Slice[],
-  columns: readonly ColumnRule[],
+  changes: readonly ColumnRule[],
+  isExact: boolean,
 ): Promise<Handle> {
+  const columns = isExact ? [...changes, WITH_KEY_LISTS] : changes;
   async function* stored(): BatchSource {
     for (const { handle, offset, start, end } of slices) {
       const { hash, bytes } = handle;
-      yield* readPart(context.data.blobStore, { hash, bytes, from: offset, to: offset + end - start, columns });
+      const rows = { from: offset, to: offset + end - start };
+      yield* readPart(context.data.blobStore, { hash, bytes, ...rows, columns, isExact });
     }
   }
   const handles = slices.map(({ handle }) => handle);

@@ -183,7 +183,7 @@ export function giveOut(
         if (name === 'arrow-file') return blob.read(undefined, lends);
       }
       const batches = batchesOf(read, { file, ...first, lends: lendsBatches }, rest);
-      return write(isExact || !hasExactColumn(file.schema) ? batches : eachWithoutExact(batches));
+      return write(isExact ? batches : eachWithoutExact(batches));
     },
   };
 }
@@ -298,7 +298,7 @@ async function* fittedBatches(
 export async function* readPart(blobStore: BlobOpener, part: Part): BatchSource {
   const file = await openFile(blobStore, part);
   const batches = withColumnRules(file.batches(part.from, part.to, part.lends), part.columns);
-  yield* part.isExact === true || !hasExactColumn(file.schema) ? batches : eachWithoutExact(batches);
+  yield* part.isExact === true ? batches : eachWithoutExact(batches);
 }
 
 /** Reads only the footer. @throws PolarisError BLOB_MISSING, BAD_ARROW */

@@ -134,7 +134,9 @@ export async function resolvePoints(
   const { input, from, range, planned } = job;
   const { name, code } = job.spec;
   const type = typeOfJob(context.api, job);
-  const isExact = rulesOf(type).readsExactRows === true && context.api.refusalBefore(SINCE.markedValues) === null;
+  // Runners and workers that alone have the type convert the rows for their code.
+  const readsExactRows = type === undefined || rulesOf(type).readsExactRows === true;
+  const isExact = readsExactRows && context.api.refusalBefore(SINCE.markedValues) === null;
   const keepsMixedLists =
     isExact || isFunction(code) || readsPlainInput(type, before ?? newEdition(context.api, job.spec, type));
   if (input !== null) {

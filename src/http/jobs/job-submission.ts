@@ -239,7 +239,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const versions = [
     workerProtocolOf(type, metadata),
     workerProtocolOfEdition({ ...spec, ...edition }, type),
-    await workerProtocolOfInput(context, points.input),
+    await workerProtocolOfInput(context, points),
   ].filter((version) => version !== null);
   const workerProtocol = versions.length === 0 ? null : Math.max(...versions);
   const storesFields = id !== null && context.api.refusalBefore(SINCE.preparedFields) === null;

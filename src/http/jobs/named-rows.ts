@@ -5,10 +5,12 @@
  * Invariant: a name is resolved only in the namespace of the context, so a Master reaches nothing that its job could
  * not have as input.
  */
+
 import type { FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { hasCode, unless } from '../../base/failures/expected-errors.ts';
 import { DATASET_NAME_LENGTH_MAX } from '../../base/limits.ts';
+import { SINCE } from '../../base/protocol.ts';
 import { headOf } from '../../base/text/cut-text.ts';
 import type { DatasetJson, ResultTableJson } from '../../protocol/api/datasets.ts';
 import { isResultName } from '../../protocol/api/job-tables.ts';
@@ -90,9 +92,11 @@ function rowsOfStream(context: HttpContext, view: StreamView, name: string): Fou
   const { id, start, end, columnChanges, chunks } = view;
   const stream = { id, start, end, columnChanges };
   const slices = slicesOf(chunks, stream);
-  const store = async () => {
+  const store = async (isExact: boolean) => {
     if (slices.length === 0) throw new PolarisError('WRONG_STATE', `stream "${name}" has no rows`);
-    return (await import('../datasets/copied-rows.ts')).copyStream(withData(context), slices, columnChanges);
+    const listsKeys = isExact && context.api.refusalBefore(SINCE.markedValues) === null;
+    const { copyStream } = await import('../datasets/copied-rows.ts');
+    return copyStream(withData(context), slices, columnChanges, listsKeys);
   };
   return { ...countOfStream(stream), stream, store };
 }

@@ -2,22 +2,28 @@
  * Appends to streams: rows in any format become Arrow batches with the columns of the stream, one blob for many
  * appends, and one entry that numbers the rows.
  *
+ * A blob has EXACT_COLUMN if one of its rows may lack a key of the stream's columns. Its handle has the hash of these
+ * columns alone, so the replicated state treats all blobs alike.
+ *
  * Invariants: an answered append is durable; one with a producer has its rows in the stream once, however often it is
  * repeated and whichever nodes it reaches.
  *
  * Loaded on demand, because it needs Arrow.
  */
 
-import type { RecordBatch } from 'apache-arrow';
+import type { RecordBatch, Schema } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { GroupCollector, type GroupLimits } from '../../base/async/group-collector.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { unless } from '../../base/failures/expected-errors.ts';
 import { NAMING_TRIES_MAX } from '../../base/limits.ts';
+import { SINCE } from '../../base/protocol.ts';
 import { batchBytes } from '../../data/arrow/batch-cutter.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { nullableSchema, schemaHash } from '../../data/arrow/table-schema.ts';
+import { hasExactColumn, visibleFields, withoutExact } from '../../data/rows/exact-rows.ts';
+import { mayLackKeys, withKeysFrom, withOneSchema } from '../../data/rows/key-lists.ts';
 import type { AppendJson } from '../../protocol/api/streams.ts';
 import { APPENDS_PER_GROUP_MAX } from '../../state/codec/stream-shapes.ts';
 import type { AppendOutcome } from '../../state/model/outcomes.ts';
@@ -63,6 +69,11 @@ export class StreamAppends {
     this.#context = context;
   }
 
+  /** False while a member runs 0.7.0, which would take EXACT_COLUMN for a column of the stream. */
+  get listsKeys(): boolean {
+    return this.#context.api.refusalBefore(SINCE.markedValues) === null;
+  }
+
   /**
    * @param columns the columns of the stream; null if it has none yet
    * @throws PolarisError that says why the rows were refused
@@ -73,29 +84,28 @@ export class StreamAppends {
     batches: BatchSource,
     columns: StreamColumns | null,
   ): Promise<AppendJson> {
-    const iterator = fittedTo(batches, columns)[Symbol.asyncIterator]();
+    const iterator = fittedTo(batches, columns, this.listsKeys)[Symbol.asyncIterator]();
     const head = await headOf(iterator);
     // An empty list of rows is not stored, since the stream would then have no columns for the later ones.
-    if (columns === null && head.rows === 0 && head.batches[0]?.schema.fields.length === 0) {
+    if (columns === null && head.rows === 0 && head.batches.every(({ schema }) => visibleFields(schema).length === 0)) {
       await this.#create(stream);
       return { stream, start: 0, end: 0, repeated: false };
     }
+    const { schema } = withoutExact(must(head.batches[0], 'a source of batches yields at least one'));
     const outcome =
       head.bytes > GROUP.bytes
-        ? await this.#appendLarge(stream, producer, joined(head.batches, iterator))
-        : await this.#appendSmall(stream, { ...producer, ...head });
+        ? await this.#appendLarge(stream, schema, producer, joined(head.batches, iterator))
+        : await this.#appendSmall(stream, schema, { ...producer, ...head });
     const { start, rows, isRepeated: repeated } = outcome;
     return { stream, start, end: start === null ? null : start + rows, repeated };
   }
 
-  async #appendSmall(stream: string, append: SmallAppend): Promise<Appended> {
-    const { schema } = must(append.batches[0], 'a source of batches yields at least one');
+  async #appendSmall(stream: string, schema: Schema, append: SmallAppend): Promise<Appended> {
     const key = `${stream} ${schemaHash(schema)}`;
     const collector =
       this.#collectors.get(key) ??
       new GroupCollector<SmallAppend, Appended>(GROUP, async (appends) => {
-        const { blobStore } = this.#context.data;
-        const stored = await storeBatches({ blobStore }, joinBatches(appends.flatMap(({ batches }) => batches)));
+        const stored = await this.#store(schema, joinBatches(withOneSchema(appends.flatMap(({ batches }) => batches))));
         return (await this.#commit(stream, stored, appends)).map(answerOf);
       });
     this.#collectors.set(key, collector);
@@ -106,13 +116,17 @@ export class StreamAppends {
     }
   }
 
-  async #appendLarge(stream: string, producer: Producer, batches: BatchSource): Promise<Appended> {
-    const { blobStore } = this.#context.data;
-    const stored = await storeBatches({ blobStore }, batches);
+  async #appendLarge(stream: string, schema: Schema, producer: Producer, batches: BatchSource): Promise<Appended> {
+    const stored = await this.#store(schema, batches);
     const [outcome] = await this.#commit(stream, stored, [{ ...producer, rows: stored.handle.rows }]);
     const answer = answerOf(outcome ?? { kind: 'refused', code: 'OVERLOADED', detail: 'the append has no outcome' });
     if (answer instanceof PolarisError) throw answer;
     return answer;
+  }
+
+  async #store(schema: Schema, batches: BatchSource): Promise<TakenIn> {
+    const { handle, stamp } = await storeBatches({ blobStore: this.#context.data.blobStore }, batches);
+    return { handle: { ...handle, schema: schemaHash(schema) }, stamp };
   }
 
   async #commit(
@@ -157,11 +171,15 @@ function answerOf(outcome: AppendOutcome): Appended | PolarisError {
   return outcome.kind === 'refused' ? new PolarisError(outcome.code, outcome.detail) : outcome;
 }
 
-async function* fittedTo(batches: BatchSource, columns: StreamColumns | null): BatchSource {
+async function* fittedTo(batches: BatchSource, columns: StreamColumns | null, listsKeys: boolean): BatchSource {
   let schema = columns?.schema;
+  let needsLists: boolean | undefined;
   for await (const batch of batches) {
-    schema ??= nullableSchema(batch.schema);
-    yield fitted(batch, schema, columns?.changes);
+    const shown = withoutExact(batch);
+    schema ??= nullableSchema(shown.schema);
+    needsLists ??= listsKeys && (hasExactColumn(batch.schema) || mayLackKeys(shown.schema, schema));
+    const made = fitted(shown, schema, columns?.changes);
+    yield needsLists ? withKeysFrom(batch, made) : made;
   }
 }
 

@@ -85,11 +85,19 @@ async function append({ context, request, reply }: RouteCall<DatasetContext>): P
   const { spoolDir, tableLimits: limits = ANY_TABLE } = context.data;
   const asked = parseTypes(types);
   const format = await formatOfRows(request);
+  // A stream records missing keys, but has one type for a mixed column of a sheet.
+  const marking = { marksValues: appends.listsKeys && format.name !== 'xlsx', isReadOnce: true };
   const attempt = async (body: ByteSource, known: StreamColumns | null): Promise<FastifyReply> => {
     const upload = {
       headers: { 'content-type': headers['content-type'], 'content-encoding': headers['content-encoding'] },
       mediaType: format.mediaTypes[0]!,
-      reading: { ...reading, asked, names: known?.schema.fields.map((field) => field.name), isAppend: known !== null },
+      reading: {
+        ...reading,
+        ...marking,
+        asked,
+        names: known?.schema.fields.map(({ name }) => name),
+        isAppend: known !== null,
+      },
       types: known === null ? asked : cellTypesOf(known.schema),
       spellings: headers['polaris-spellings']?.toString(),
       limits,

@@ -11,6 +11,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { hasCode, unless } from '../../base/failures/expected-errors.ts';
 import type { Handle, SchemaHash } from '../../base/tables/handle.ts';
 import { schemaWithRules } from '../../data/changed-columns.ts';
+import { withoutExactColumn } from '../../data/rows/exact-rows.ts';
 import type { StreamJson } from '../../protocol/api/streams.ts';
 import { openFile } from '../datasets/table-bytes.ts';
 import type { DataContext } from '../request/context.ts';
@@ -56,7 +57,7 @@ export class KnownColumns {
 
   async #stored(name: string, handle: Handle): Promise<Schema> {
     try {
-      return (await openFile(this.#context.data.blobStore, handle)).schema;
+      return withoutExactColumn((await openFile(this.#context.data.blobStore, handle)).schema);
     } catch (thrown) {
       if (!hasCode(thrown, 'BLOB_MISSING')) throw thrown;
       const advice = 'If they are lost, as after a restore without data, remove it with stream rm and append again';

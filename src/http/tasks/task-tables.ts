@@ -26,6 +26,7 @@ import { INLINE_HEADER, type LeaseJson, type OutputTicket } from '../../protocol
 import { findTable } from '../../state/model/broadcast-tables.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { refusalOfWork } from '../../state/model/worker-rights.ts';
+import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import type { Part } from '../datasets/table-bytes.ts';
@@ -209,7 +210,7 @@ function leaseJson(table: StateView, epoch: Epoch, request: FastifyRequest): Lea
     attempts,
     input,
     ...(tables && { tables }),
-    ...streamRowsFor(table, job, { ...task, cursor: start }),
+    ...streamRowsFor(table, job, { ...task, cursor: start }, DEFAULT_NAMESPACE),
     ...(output !== undefined && { output: output.handle }),
     ...(checkpoint !== null && { checkpoint }),
   };

@@ -112,7 +112,7 @@ export interface StreamView extends Retention {
   readonly id: LogIndex;
   /** The creation time, in epoch milliseconds. */
   readonly createdAt: number;
-  /** The present columns, or null before the first append. */
+  /** The present columns, or null before the first append. This hash and those of the chunks ignore EXACT_COLUMN. */
   readonly schema: SchemaHash | null;
   /**
    * The column changes, oldest first. Blobs are never rewritten for a change; readers apply the changes to get the

@@ -652,7 +652,7 @@ class PolarisClient:
         return streams.read(self._nodes, stream, start, follow)
 
     def add_columns(self, stream: str, types: Mapping[str, str]) -> dict[str, Any]:
-        """Adds columns to a stream, which are null in earlier rows, or widens them: `{"coupon": "utf8", "price": "float64"}`."""
+        """Adds columns to a stream, which earlier rows lack, or widens them: `{"coupon": "utf8", "price": "float64"}`."""
         columns = [{"name": name, "type": kind} for name, kind in types.items()]
         return self.request("PATCH", streams.path_of(stream), {"addColumns": columns})
 
