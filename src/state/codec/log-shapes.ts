@@ -113,7 +113,7 @@ import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
 import { LATE_HOWS, type LateOutcome, STORED_OVERTAKEN_MAX } from '../model/overtaken.ts';
 import { PARTITIONS_MAX, ROUTING_LENGTH } from '../model/partition-types.ts';
 import { isCheckpoints } from '../model/pipelines.ts';
-import { PREPARED_FIELD_LENGTH_MAX, PREPARED_FIELDS_MAX } from '../model/prepared-fields.ts';
+import { JOB_PREPARED_FIELDS_MAX, PREPARED_FIELD_LENGTH_MAX } from '../model/prepared-fields.ts';
 import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
 import { REUSED_OUTPUTS_MAX, REUSED_UNCERTAIN_MAX } from '../model/reuse.ts';
@@ -503,7 +503,7 @@ export const codeVersion = since(7, optional(sha256), undefined);
  */
 export const codeStamp = since(7, optional(natural), undefined);
 
-export const preparedFields = optionalSince(14, list(text(1, PREPARED_FIELD_LENGTH_MAX), PREPARED_FIELDS_MAX));
+export const preparedFields = optionalSince(14, list(text(1, PREPARED_FIELD_LENGTH_MAX), JOB_PREPARED_FIELDS_MAX));
 export const edition = optionalSince(14, natural);
 const keepsKeyOrder = optionalSince(14, oneOf(true));
 

@@ -5,10 +5,13 @@
  * Each is written as the method and the field, as in `plan.threshold`. Values are never stored, since they may be
  * secrets or connections.
  */
+import { isWellFormed } from './text.ts';
 
-/** The limits on the list, which is part of every snapshot. Further fields, and longer names, are not guarded. */
+/** The limits on one call, since the list is part of every snapshot and of a header. A call that exceeds them fails. */
 export const PREPARED_FIELDS_MAX = 32;
 export const PREPARED_FIELD_LENGTH_MAX = 80;
+/** The fields of all three methods. */
+export const JOB_PREPARED_FIELDS_MAX: number = 3 * PREPARED_FIELDS_MAX;
 
 export interface Prepared {
   /** Absent if there is none. */
@@ -20,9 +23,9 @@ export function joinPrepared(...lists: readonly unknown[]): Prepared {
   const valid = lists
     .flatMap((list) => (Array.isArray(list) ? list : []))
     .filter((field) => typeof field === 'string' && field.length <= PREPARED_FIELD_LENGTH_MAX && isField(field));
-  return valid.length === 0 ? {} : { preparedFields: [...new Set(valid)].slice(0, PREPARED_FIELDS_MAX) };
+  return valid.length === 0 ? {} : { preparedFields: [...new Set(valid)].slice(0, JOB_PREPARED_FIELDS_MAX) };
 }
 
 function isField(text: string): boolean {
-  return /^\w+\.[\p{ID_Continue}$]+$/u.test(text);
+  return /^\w+\.[^,]+$/.test(text) && isWellFormed(text);
 }

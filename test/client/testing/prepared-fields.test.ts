@@ -52,6 +52,17 @@ test.each(['preflight', 'broadcastTables'])('a field of %s is named', async (met
   await expect(run('', members)).rejects.toThrow(`collect() reads this.from, which ${method}() has set`);
 });
 
+test('a field whose name is no identifier is named', async () => {
+  const running = run('this["a.b-c"] = 2', 'collect() { this["a.b-c"]; }');
+  await expect(running).rejects.toThrow('collect() reads this.a.b-c, which plan() has set');
+});
+
+test('a call fails if it sets more fields than can be guarded', async () => {
+  const setting = (count: number) => run(`for (let at = 0; at < ${count}; at++) this["f" + at] = 1`, 'collect() {}');
+  await expect(setting(33)).rejects.toThrow('plan() sets more than 32 fields');
+  expect((await setting(32)).result).toEqual([{ count: 0 }]);
+});
+
 const COUNT = 'this.count += rows.length';
 
 test.each([

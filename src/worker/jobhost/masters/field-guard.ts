@@ -8,6 +8,7 @@
  * Invariant: a guarded field behaves like any other. Private fields cannot be observed.
  */
 import { createHash } from 'node:crypto';
+import { PREPARED_FIELD_LENGTH_MAX, PREPARED_FIELDS_MAX } from '../../../state/model/prepared-fields.ts';
 
 /** A comparison looks at this many values of a field, and at the sizes of their containers. It also ends a cycle. */
 const VALUES_MAX = 10_000;
@@ -28,12 +29,20 @@ export class FieldChanges {
     return [...this.#fields];
   }
 
+  /** @throws if the call has changed more fields than a job can guard */
   async during<T>(method: string, call: () => Promise<T>): Promise<T> {
     const before = new Map(fieldsOf(this.#master).map(([name, value]) => [name, digestOf(value)]));
     const result = await call();
-    for (const [name, value] of fieldsOf(this.#master)) {
-      if (digestOf(value) !== (before.get(name) ?? digestOf(undefined))) this.#fields.add(`${method}.${name}`);
+    const changed = fieldsOf(this.#master)
+      .filter(([name, value]) => digestOf(value) !== (before.get(name) ?? digestOf(undefined)))
+      .map(([name]) => `${method}.${name}`);
+    if (changed.length > PREPARED_FIELDS_MAX || changed.some((field) => field.length > PREPARED_FIELD_LENGTH_MAX)) {
+      const limit = `more than ${PREPARED_FIELDS_MAX} fields of the Master, or one with too long a name`;
+      throw new Error(
+        `${method}() sets ${limit}, and the instance that collects has none of them: use local variables`,
+      );
     }
+    for (const field of changed) this.#fields.add(field);
     return result;
   }
 }
@@ -56,8 +65,8 @@ export class FieldGuard {
   constructor(master: object, preparedFields: readonly string[] = []) {
     this.#master = master;
     for (const field of preparedFields) {
-      const [setter = '', name = ''] = field.split('.');
-      this.#guard(name, setter);
+      const dot = field.indexOf('.');
+      this.#guard(field.slice(dot + 1), field.slice(0, dot));
     }
   }
 
