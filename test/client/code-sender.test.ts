@@ -93,3 +93,11 @@ test('a function in the place of a path is an error that says what to do', async
   const { client } = await scripted(() => problem('BAD_REQUEST', 'no request is sent'));
   await expect(client.submit({ code: (() => 1) as never })).rejects.toThrow('the file that exports it');
 });
+
+test('the refusal of plain values by a node of 0.7.0 names the cause', { tags: 'process' }, async () => {
+  const { client } = await scripted(() => problem('BAD_REQUEST', 'the body has unknown fields: "edition"'));
+  const code = project({ 'index.js': 'export class Client { async work() {} }' }, 'probe');
+  await expect(client.submit({ code, input: 'rows' })).rejects.toThrow(
+    'runs 0.7.0, and cannot give this job type plain',
+  );
+});

@@ -5,7 +5,7 @@
  */
 
 import { must } from '../../base/assert.ts';
-import type { PolarisError } from '../../base/errors.ts';
+import { PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/failures/expected-errors.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
 import { badCode } from '../../jobtype/code/manifest.ts';
@@ -98,7 +98,7 @@ export async function sendWithCode<T>(
   let reference: CodeReferenceJson = { version: code.version };
   for (let uploads = 0; ; uploads++) {
     const answer = await request({ code: reference }).catch((thrown: unknown) => {
-      if (!isMissing(thrown) || uploads === CODE_UPLOADS_MAX) throw thrown;
+      if (!isMissing(thrown) || uploads === CODE_UPLOADS_MAX) throw explained(thrown);
       return null;
     });
     if (answer !== null) {
@@ -132,6 +132,14 @@ export async function sendBatchWithCode<T, Result extends { readonly error: Pola
     if (missing.length === 0 || uploads === CODE_UPLOADS_MAX) return [...results.values()];
     for (const code of new Set(missing)) uploaded.set(code.version, await upload(api, code));
   }
+}
+
+/** A node of 0.7.0 only says that it does not know the field that `newJobCode` adds. */
+function explained(thrown: unknown): unknown {
+  if (!hasCode(thrown, 'BAD_REQUEST') || !thrown.detail.endsWith('unknown fields: "edition"')) return thrown;
+  const detail = 'the node runs 0.7.0, and cannot give this job type plain values';
+  const remedy = 'upgrade the cluster first, or declare `static plainValues = true` or `static arrowValues = true`';
+  return new PolarisError('BAD_REQUEST', `${detail}: ${remedy}`, { cause: thrown });
 }
 
 /**

@@ -7,6 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { tableFromArrays } from 'apache-arrow';
 
 export class Client {
+  // A cluster of the last release runs this type too.
+  static arrowValues = true;
+
   async work(task) {
     for await (const { start, end } of task.chunks(5)) {
       let sum = 0;
