@@ -98,6 +98,6 @@ test('the refusal of plain values by a node of 0.7.0 names the cause', { tags: '
   const { client } = await scripted(() => problem('BAD_REQUEST', 'the body has unknown fields: "edition"'));
   const code = project({ 'index.js': 'export class Client { async work() {} }' }, 'probe');
   await expect(client.submit({ code, input: 'rows' })).rejects.toThrow(
-    'runs 0.7.0, and cannot give this job type plain',
+    'runs 0.7.0, which would give this job type other values',
   );
 });

@@ -29,7 +29,8 @@ test('a job that reuses the rows of a stored job gets its values, unless the cod
 test.each([
   ['reads rows by default', {}, 'orders', EDITION],
   ['reads no rows', {}, undefined, undefined],
-  ['asks for Arrow', { arrowValues: true }, 'orders', undefined],
+  ['asks for Arrow', { arrowValues: true }, 'orders', EDITION],
+  ['asks for plain values', { plainValues: true }, 'orders', undefined],
 ])('a client names the edition only if its job needs it: a type that %s', (_, fields, input, edition) => {
   class Client {
     work() {}

@@ -137,14 +137,14 @@ export async function sendBatchWithCode<T, Result extends { readonly error: Pola
 /** A node of 0.7.0 only says that it does not know the field that `newJobCode` adds. */
 function explained(thrown: unknown): unknown {
   if (!hasCode(thrown, 'BAD_REQUEST') || !thrown.detail.endsWith('unknown fields: "edition"')) return thrown;
-  const detail = 'the node runs 0.7.0, and cannot give this job type plain values';
-  const remedy = 'upgrade the cluster first, or declare `static plainValues = true` or `static arrowValues = true`';
+  const detail = 'the node runs 0.7.0, which would give this job type other values';
+  const remedy = 'upgrade the cluster first, or declare `static plainValues = true`';
   return new PolarisError('BAD_REQUEST', `${detail}: ${remedy}`, { cause: thrown });
 }
 
 /**
  * Returns the fields that name the code of a new job. If that code depends on its edition, the reference says so. A node
- * of 0.7.0 then refuses the job, instead of giving it Arrow's views.
+ * of 0.7.0 then refuses the job, instead of giving it Arrow's views. It also cannot read an archive with `arrowValues`.
  */
 export function newJobCode(
   job: object,
@@ -154,7 +154,8 @@ export function newJobCode(
   if (code === undefined) return {};
   const type = archive?.manifest.description;
   const hasInput = 'input' in job && job.input !== undefined;
-  const needsEdition = type && dependsOnEdition({ ...type, isPipeline: type.kind === 'pipeline' }, hasInput);
+  const isPipeline = type?.kind === 'pipeline';
+  const needsEdition = type && (type.arrowValues || dependsOnEdition({ ...type, isPipeline }, hasInput));
   return { code: needsEdition ? { ...code, edition: EDITION } : code };
 }
 

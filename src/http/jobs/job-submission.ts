@@ -185,7 +185,7 @@ export function idOfKey(key: string, namespace = DEFAULT_NAMESPACE): JobId {
  */
 export function checkSupported(api: NodeApi, { spec: { name, options }, metadata, code }: CheckedJob): void {
   for (const type of api.types) if (type.name === name) checkUnderstood(api, type, metadata);
-  requireProtocol(api, code?.edition, `the plain values of "${name}" need protocol version ${code?.edition}; `);
+  requireProtocol(api, code?.edition, `the values of "${name}" need protocol version ${code?.edition}; `);
   checkRowRate(name, options);
 }
 

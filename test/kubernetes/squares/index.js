@@ -8,7 +8,7 @@ import { tableFromArrays } from 'apache-arrow';
 
 export class Client {
   // A cluster of the last release runs this type too.
-  static arrowValues = true;
+  static plainValues = true;
 
   async work(task) {
     for await (const { start, end } of task.chunks(5)) {
