@@ -10,6 +10,7 @@ import { refresh } from '../data/feeds.ts';
 import { RUN_BASE } from '../data/local-run.ts';
 import { chosenNamespace, send } from '../data/request.ts';
 import { useRequest } from '../data/use-request.ts';
+import { acceptPress } from './double-click.ts';
 
 interface ActProps {
   readonly action: Action;
@@ -32,7 +33,11 @@ export function Act({ action, style, confirm, onDone, disabled = false }: ActPro
   return (
     <span class="act">
       <span class={`split ${style ?? ''}`}>
-        <button type="button" disabled={isBusy || disabled} onClick={start}>
+        <button
+          type="button"
+          disabled={isBusy || disabled}
+          onClick={(event) => acceptPress(event.currentTarget) && start(event)}
+        >
           {action.label}
         </button>
         <How action={action} />
