@@ -36,7 +36,7 @@ export function LastOutput({ job }: { readonly job: JobJson }): JSX.Element | nu
 }
 
 interface OutputProps {
-  readonly job: Pick<JobJson, 'id' | 'state' | 'options'>;
+  readonly job: Pick<JobJson, 'id' | 'run' | 'state' | 'options'>;
   /** The range whose output is shown; null for the whole job. */
   readonly part: RangeJson | null;
 }
@@ -51,13 +51,18 @@ export function Output({ job, part }: OutputProps): JSX.Element {
       <pre>
         {answer.map((line, at) => (
           <>
-            {line.epoch === answer[at - 1]?.epoch || job.options.dryRun ? null : <em>{headOf(line)}</em>}
+            {continues(line, answer[at - 1]) || job.options.dryRun ? null : <em>{headOf(line)}</em>}
             <span class={line.stream}>{`${printable(line.text)}\n`}</span>
           </>
         ))}
       </pre>
     </Scrolls>
   );
+}
+
+/** Whether a line belongs under the heading of the line before it. One attempt may print for many points. */
+function continues({ epoch, start, end }: OutputLineJson, before: OutputLineJson | undefined): boolean {
+  return epoch === before?.epoch && start === before.start && end === before.end;
 }
 
 function headOf({ start, end, attempt, worker }: OutputLineJson): string {
@@ -85,7 +90,7 @@ function useLines(job: OutputProps['job'], part: OutputProps['part']): readonly 
       isShown = false;
       clearTimeout(timer);
     };
-  }, [job.id, part?.join(), isFollowed, awaitsLast]);
+  }, [job.id, job.run, part?.join(), isFollowed, awaitsLast]);
   return answer;
 }
 
