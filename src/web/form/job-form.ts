@@ -127,11 +127,16 @@ export function hasInput({ source }: Pick<JobForm, 'source'>): boolean {
   return source === 'input' || source === 'upload' || source === 'earlier';
 }
 
+/** Replaces the description of the schema, whose default is not always that of the form. */
+const STDOUT_HINT =
+  "With log, it is the job's output; with bytes, its result; with jsonl, one row of the result per line.";
+
 function typeFields({ name, metadataSchema }: JobTypeJson, metadata: JsonObject): readonly SchemaField[] {
   const fields = fieldsOf(metadataSchema, metadata);
   if (name !== 'exec') return fields;
   return fields.map((field) => {
-    if (field.name !== 'command') return { ...field, isCommon: field.name === 'stdout' };
+    if (field.name === 'stdout') return { ...field, isCommon: true, description: STDOUT_HINT };
+    if (field.name !== 'command') return { ...field, isCommon: false };
     const description =
       'A script for sh. With {start} and {end} it runs once per task; with {}, {row.COLUMN} or {point} once per point.';
     return { ...field, control: 'text', description, placeholder: 'e.g. ./reindex.sh --from={start} --to={end}' };

@@ -6,15 +6,16 @@ import { useState } from 'preact/hooks';
 import { bound, type ControlProps, Field, type PartProps, rowsFor } from './field.tsx';
 import { withMetadata } from './job-form.ts';
 import { isObject, itemChoices, jsonIn, plainText, type SchemaField, takesList } from './schema-fields.ts';
-import { readForm } from './submission.ts';
+import { fieldsWithDefaults, readForm } from './submission.ts';
 
 export function MetadataFields(part: PartProps): JSX.Element {
   const { form, onChange, problemIn } = part;
   // A field must not move while it is being filled in.
   const [filled] = useState(() => Object.keys(form.texts));
-  const hasCommon = form.fields.some(({ isCommon }) => isCommon);
+  const fields = fieldsWithDefaults(form);
+  const hasCommon = fields.some(({ isCommon }) => isCommon);
   const isFirst = ({ name, isCommon }: SchemaField): boolean => isCommon || !hasCommon || filled.includes(name);
-  const others = form.fields.filter((field) => !isFirst(field));
+  const others = fields.filter((field) => !isFirst(field));
   const show = (field: SchemaField): JSX.Element => <OneField key={field.name} field={field} {...part} />;
   if (form.json !== null) {
     const { json } = form;
@@ -31,13 +32,13 @@ export function MetadataFields(part: PartProps): JSX.Element {
             />
           )}
         </Field>
-        {form.fields.length === 0 ? null : <Switch {...part} />}
+        {fields.length === 0 ? null : <Switch {...part} />}
       </>
     );
   }
   return (
     <>
-      {form.fields.filter(isFirst).map(show)}
+      {fields.filter(isFirst).map(show)}
       {others.length === 0 ? (
         <Switch {...part} />
       ) : (

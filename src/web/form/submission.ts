@@ -12,7 +12,16 @@ import { usesRange } from '../../protocol/api/program-placeholders.ts';
 import { type Action, assignment } from '../data/actions.ts';
 import { type Labels, labelsIn } from '../data/labels.ts';
 import { hasInput, type JobForm, sentProgram, takesDefaults } from './job-form.ts';
-import { integerIn, isBlank, isObject, type JsonObject, jsonIn, type Parsed, valueIn } from './schema-fields.ts';
+import {
+  integerIn,
+  isBlank,
+  isObject,
+  type JsonObject,
+  jsonIn,
+  type Parsed,
+  type SchemaField,
+  valueIn,
+} from './schema-fields.ts';
 
 /** Why fields cannot be sent, by their key in the form, or as `metadata.NAME`. */
 export type Problems = Map<string, string>;
@@ -61,6 +70,15 @@ export function readForm(form: JobForm): Submission {
     options,
   };
   return { request: type.name === 'exec' && form.json === null ? asProgram(request, problems) : request, problems };
+}
+
+/** Returns the fields of the form. That of a program's stdout names its default, which depends on the other fields. */
+export function fieldsWithDefaults(form: JobForm): readonly SchemaField[] {
+  if (form.type.name !== 'exec') return form.fields;
+  // An empty command counts as a script, as most become one.
+  const { stdout: _, ...typed } = { command: '', stdout: null, ...metadataIn(form, new Map()) };
+  const placeholder = `default: ${sentProgram(typed, 0)['stdout'] ?? 'log'}`;
+  return form.fields.map((field) => (field.name === 'stdout' ? { ...field, placeholder } : field));
 }
 
 function asProgram(request: Request, problems: Problems): Request {
