@@ -2,18 +2,26 @@
  * Reads and changes the page's location in the browser.
  */
 
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import type { QueryChanges } from './location.ts';
 import { type Place, parsePlace, placeHref } from './location.ts';
 import { chosenNamespace } from './request.ts';
+import { currentEntry, restoreScroll, saveScroll } from './scroll.ts';
 
 export function usePlace(): Place {
   const [fragment, setFragment] = useState(location.hash);
-  useEffect(() => {
-    const follow = (): void => setFragment(location.hash);
-    addEventListener('hashchange', follow);
-    return () => removeEventListener('hashchange', follow);
-  }, []);
+  const [entry, setEntry] = useState(currentEntry);
+  useLayoutEffect(() => restoreScroll(entry), [entry]);
+  useLayoutEffect(() => {
+    const follow = (): void => {
+      saveScroll(entry);
+      setEntry(currentEntry());
+      setFragment(location.hash);
+    };
+    // Every change of the fragment fires this event, and earlier than `hashchange`.
+    addEventListener('popstate', follow);
+    return () => removeEventListener('popstate', follow);
+  }, [entry]);
   return parsePlace(fragment);
 }
 
@@ -28,6 +36,6 @@ export function goTo(path: readonly string[], query: QueryChanges = {}): void {
 
 /** Changes filters without a history entry, so that "back" leads to the last view and not through each keystroke. */
 export function refine(path: readonly string[], query: QueryChanges): void {
-  history.replaceState(null, '', linkTo(path, query));
-  dispatchEvent(new HashChangeEvent('hashchange'));
+  history.replaceState(history.state, '', linkTo(path, query));
+  dispatchEvent(new PopStateEvent('popstate'));
 }

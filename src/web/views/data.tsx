@@ -3,14 +3,14 @@
  */
 
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { operandWords } from '../../base/text/shell.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import type { Page } from '../data/feeds.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Rows } from '../data/first-rows.ts';
 import type { Query } from '../data/location.ts';
-import { refine } from '../data/place.ts';
+import { linkTo } from '../data/place.ts';
 import { readRows } from '../data/rows.ts';
 import { useRequest } from '../data/use-request.ts';
 import { CopiedCommand, How } from '../parts/act.tsx';
@@ -40,7 +40,7 @@ export function Data({ query }: { readonly query: Query }): JSX.Element {
             </Empty>
           ) : (
             <>
-              <Sql key={query['dataset'] ?? ''} first={query['sql'] ?? firstQuery(datasets, query['dataset'])} />
+              <Sql key={query['dataset'] ?? ''} {...firstQuery(datasets, query)} />
               <Datasets datasets={datasets} />
               {next === null ? null : <p class="quiet">These are the first {count(datasets.length)} by name.</p>}
             </>
@@ -51,17 +51,30 @@ export function Data({ query }: { readonly query: Query }): JSX.Element {
   );
 }
 
-function firstQuery([first]: readonly DatasetJson[], chosen = first?.name ?? ''): string {
-  return `SELECT * FROM "${chosen}" LIMIT 100`;
+interface SqlProps {
+  readonly first: string;
+  readonly runsAtOnce: boolean;
 }
 
-function Sql({ first }: { readonly first: string }): JSX.Element {
+/** Only the query of a listed dataset runs at once, so that a link cannot run SQL of its own. */
+function firstQuery(datasets: readonly DatasetJson[], { sql, dataset }: Query): SqlProps {
+  if (sql !== undefined) return { first: sql, runsAtOnce: false };
+  return {
+    first: `SELECT * FROM "${dataset ?? datasets[0]?.name}" LIMIT 100`,
+    runsAtOnce: datasets.some(({ name }) => name === dataset),
+  };
+}
+
+function Sql({ first, runsAtOnce }: SqlProps): JSX.Element {
   const [sql, setSql] = useState(first);
   const [answer, setAnswer] = useState<Rows | null>(null);
   const request = { path: 'v1/query', method: 'POST', body: { sql } } as const;
   const { isBusy, error, start } = useRequest(async () => {
     setAnswer(await readRows({ ...request, rowsMax: ROWS_MAX }));
   });
+  useEffect(() => {
+    if (runsAtOnce) void start();
+  }, []);
   return (
     <section>
       <form class="sql" onSubmit={start}>
@@ -92,6 +105,11 @@ function Sql({ first }: { readonly first: string }): JSX.Element {
   );
 }
 
+/** A link to the current address makes no history entry, so nothing else would scroll to the rows. */
+function scrollUpIfCurrent({ currentTarget }: MouseEvent): void {
+  if ((currentTarget as HTMLAnchorElement).hash === location.hash) scrollTo(0, 0);
+}
+
 function Datasets({ datasets }: Pick<DatasetPage, 'datasets'>): JSX.Element {
   return (
     <section>
@@ -100,15 +118,9 @@ function Datasets({ datasets }: Pick<DatasetPage, 'datasets'>): JSX.Element {
         {datasets.map(({ name, handle, putAt, expiresAt }) => (
           <tr key={name}>
             <td>
-              <button
-                type="button"
-                class="link"
-                data-row
-                title="Query it"
-                onClick={() => refine(['data'], { dataset: name })}
-              >
+              <a href={linkTo(['data'], { dataset: name })} title="Show its rows" onClick={scrollUpIfCurrent} data-row>
                 {name}
-              </button>
+              </a>
             </td>
             <td class="number" data-name="rows">
               {count(handle.rows)}
