@@ -3,7 +3,7 @@
  */
 
 import type { JSX } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect } from 'preact/hooks';
 import type { NamespaceJson } from '../protocol/api/namespaces.ts';
 import type { AccessJson } from '../protocol/api/tokens.ts';
 import { Access, useMay } from './data/access.ts';
@@ -15,6 +15,7 @@ import type { Report } from './data/report.ts';
 import { chosenNamespace, REPORT } from './data/request.ts';
 import { signOut, useSession } from './data/session.ts';
 import { Keys } from './parts/keys.tsx';
+import { LeaderWatch } from './parts/leader.tsx';
 import { Empty } from './parts/notes.tsx';
 import { clock } from './text/times.ts';
 import { ACCOUNT_TOKEN_FILE, TokenForm } from './views/access.tsx';
@@ -98,7 +99,9 @@ function Live(): JSX.Element {
         ) : isRefused ? (
           <TokenForm isOfAccount={error.message.includes(ACCOUNT_TOKEN_FILE)} />
         ) : data === null && error === null ? null : (
-          <View place={place} />
+          <LeaderWatch>
+            <View place={place} />
+          </LeaderWatch>
         )}
       </main>
     </Access.Provider>
@@ -107,14 +110,9 @@ function Live(): JSX.Element {
 
 function View({ place: { path, query } }: { readonly place: Place }): JSX.Element {
   const [view = '', id] = path;
-  const shown = useRef('');
-  const key = path.join('/');
   useEffect(() => {
     document.title = titleOf(path);
-    // Scroll to the top when the view changes, but not when only a filter does.
-    if (shown.current !== key) scrollTo(0, 0);
-    shown.current = key;
-  }, [key]);
+  }, [view, id]);
   switch (view) {
     case '':
       return <Home />;

@@ -193,6 +193,6 @@ export function useFeed<T>(
     feed?.show(own, everyMs);
     return () => feed?.hide(own);
   }, [feed, everyMs]);
-  if (answer.data !== null || answer.error !== null) last.current = answer;
+  if (feed === null || answer.data !== null || answer.error !== null) last.current = answer;
   return last.current;
 }

@@ -11,15 +11,23 @@ export type Labels = JobJson['labels'];
 /** Matches one pair, up to the next comma that is not in a quoted value. */
 const PAIR = /[^,=]*=\s*"(?:[^"]|"")*"\s*(?=,|$)|[^,]+/g;
 
-/** Null if a part is not `key=value`. A value may be quoted as in CSV. */
-export function labelsIn(text: string): Labels | null {
-  const pairs = (text.match(PAIR) ?? [])
-    .map((pair) => pair.trim())
-    .filter((pair) => pair !== '')
-    .map((pair) => pair.split(/=(.*)/s, 2));
-  if (pairs.some(([key = '', value]) => key.trim() === '' || value === undefined)) return null;
+/** Splits the text into words such as `team=growth`, without spaces and quotes. A value may be quoted as in CSV. */
+export function labelWords(text: string): readonly string[] {
   const unquoted = (value: string): string => /^"((?:[^"]|"")*)"$/.exec(value)?.[1]?.replaceAll('""', '"') ?? value;
-  return Object.fromEntries(pairs.map(([key = '', value = '']) => [key.trim(), unquoted(value.trim())]));
+  return (text.match(PAIR) ?? [])
+    .map((pair) => splitPair(pair).map((part) => part.trim()))
+    .map(([key = '', value]) => (value === undefined ? key : `${key}=${unquoted(value)}`))
+    .filter((word) => word !== '');
+}
+
+/** Null if a part is not `key=value`. */
+export function labelsIn(text: string): Labels | null {
+  const pairs = labelWords(text).map(splitPair);
+  return pairs.some(([key, value]) => key === '' || value === undefined) ? null : Object.fromEntries(pairs);
+}
+
+function splitPair(pair: string): readonly string[] {
+  return pair.split(/=(.*)/s, 2);
 }
 
 export function labelsText(labels: Labels): string {

@@ -15,6 +15,7 @@ import { type Page, useFeed } from '../data/feeds.ts';
 import { linkTo } from '../data/place.ts';
 import { Act, CopiedCommand, useOrigin } from '../parts/act.tsx';
 import { Ago } from '../parts/ago.tsx';
+import { useHasLeader } from '../parts/leader.tsx';
 import { Empty, Loaded } from '../parts/notes.tsx';
 import { Progress } from '../parts/progress.tsx';
 import { JobMark } from '../parts/state-mark.tsx';
@@ -26,6 +27,8 @@ const RUNNING_SHOWN = 3;
 const LATEST_SHOWN = 8;
 /** Only this many findings show the first error of their job, since each takes a request. */
 const ERRORS_SHOWN = 10;
+/** Errors are polled since a retry can replace one without a change of its finding. */
+const ERRORS_EVERY_MS = 5_000;
 
 export function Home(): JSX.Element {
   const cluster = useFeed<ClusterStatus>('v1/cluster', EVERY_MS);
@@ -61,6 +64,7 @@ function Running({ count }: { readonly count: number }): JSX.Element {
     `v1/jobs?state=running&limit=${RUNNING_SHOWN}`,
     EVERY_MS,
   );
+  const hasLeader = useHasLeader();
   return (
     <ul class="now">
       {(data?.jobs ?? []).map((job) => (
@@ -68,7 +72,7 @@ function Running({ count }: { readonly count: number }): JSX.Element {
           <a href={linkTo(['jobs', job.id])} data-row>
             <span class="name">{jobName(job)}</span>
             <Progress job={job} />
-            <span class="quiet">{outlook(job)}</span>
+            <span class="quiet">{hasLeader ? outlook(job) : ''}</span>
           </a>
         </li>
       ))}
@@ -137,6 +141,7 @@ function JobFinding({ finding, id, hasError }: JobFindingProps): JSX.Element {
   const { title = id.slice(0, 8), detail = finding.problem } = finding;
   const { data } = useFeed<FailuresJson>(
     hasError && finding.code === 'job-has-failures' ? `v1/jobs/${id}/failures?count=1` : null,
+    ERRORS_EVERY_MS,
   );
   const [error = ''] = data?.failed[0]?.error.split('\n') ?? [];
   const text = `${reasonText(detail)}${detail.includes(error) ? '' : `; first error: ${error}`}`;

@@ -7,6 +7,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { abridged } from '../../base/text/cut-text.ts';
 import { pointsText } from '../../base/text/range-text.ts';
+import { appliesTo } from '../../protocol/api/job-actions.ts';
 import { type JobMapJson, MAP_ITEMS_MAX } from '../../protocol/api/job-map.ts';
 import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
 import { printable } from '../../protocol/api/output-lines.ts';
@@ -150,7 +151,7 @@ function FailedRange({ job, failure, example, onShow }: FailedRangeProps): JSX.E
             Output
           </button>
           {skipped ? <span class="quiet">Skipped</span> : null}
-          {skipped || at === undefined || job.endedEarly ? null : (
+          {skipped || at === undefined || !appliesTo('retry', job) ? null : (
             <Act action={retryAction('Retry', job, [start, end])} />
           )}
         </span>

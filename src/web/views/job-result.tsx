@@ -39,8 +39,12 @@ export function Result({ job }: { readonly job: JobJson }): JSX.Element | null {
       info?.raw === true && REPORT === null
         ? readBeginning(path, STDOUT_SHOWN_MAX).then((stdout) => ({ stdout }))
         : readRows({ path, rowsMax: ROWS_MAX });
-    reading.then(setTable, (error: RequestError) => setTable(error.message));
-  }, [isOpen, path, info?.complete]);
+    let isLatest = true;
+    void reading.catch((error: RequestError) => error.message).then((read) => isLatest && setTable(read));
+    return () => {
+      isLatest = false;
+    };
+  }, [isOpen, path, info?.rows, info?.bytes]);
   if (info === null || info.rows === 0) return null;
   const command = ['job', 'result', job.id, 'result.csv'];
   return (

@@ -3,11 +3,11 @@
  */
 
 import type { JSX } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useMemo, useRef, useState } from 'preact/hooks';
 import { avoidedWorkerText } from '../../protocol/api/avoided-workers.ts';
 import { backlogText } from '../../protocol/api/backlog-text.ts';
 import { endNotes, uncountedFlawTexts } from '../../protocol/api/end-texts.ts';
-import { failuresToRetry } from '../../protocol/api/job-actions.ts';
+import { appliesTo } from '../../protocol/api/job-actions.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { summaryOf } from '../../protocol/api/job-summary.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
@@ -27,6 +27,7 @@ import { warningsOf } from '../data/warnings.ts';
 import { Act } from '../parts/act.tsx';
 import { Ago } from '../parts/ago.tsx';
 import { ask } from '../parts/confirm.tsx';
+import { useHasLeader } from '../parts/leader.tsx';
 import { Loaded } from '../parts/notes.tsx';
 import { JobMark, StateMark } from '../parts/state-mark.tsx';
 import { fitted, isWhole, type View } from '../strip/geometry.ts';
@@ -131,7 +132,9 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
   // Keep the last map, since a node that is gone cannot send one for another width or zoom.
   const lastMap = useRef(data);
   if (error === null || data !== null) lastMap.current = data;
-  const map = lastMap.current;
+  const known = lastMap.current;
+  const hasLeader = useHasLeader();
+  const map = useMemo(() => (known === null || hasLeader ? known : withoutTasks(known)), [known, hasLeader]);
   const show = (part: View): void => {
     const isAll = isWhole(part, whole);
     refine(['jobs', job.id], { from: isAll ? null : String(part.from), to: isAll ? null : String(part.to) });
@@ -193,6 +196,10 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
   );
 }
 
+function withoutTasks(map: JobMapJson): JobMapJson {
+  return { ...map, leased: map.leased.map(() => 0), tasks: [], taskCount: 0 };
+}
+
 function bucketsFor(width: number): number {
   return Math.min(BUCKETS_MAX, Math.max(WIDTH_STEP, Math.floor(width / WIDTH_STEP) * WIDTH_STEP));
 }
@@ -248,7 +255,7 @@ function Head({ job }: { readonly job: JobJson }): JSX.Element {
         ) : null}
         {job.state === 'running' || job.state === 'pending' ? <Act action={jobAction('Pause', 'pause', job)} /> : null}
         {hasEnded(job) ? null : <Act action={jobAction('Cancel', 'cancel', job)} confirm={cancel} style="quiet" />}
-        {failuresToRetry(job) > 0 && !dryRun && !job.endedEarly ? (
+        {appliesTo('retry', job) && !dryRun ? (
           <Act action={retryAction('Retry what failed', job)} style="main" />
         ) : null}
         {hasEnded(job) && RUN_BASE === null ? (
@@ -306,8 +313,9 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
     job.startedAt === null || job.finishedAt === null
       ? null
       : (Date.parse(job.finishedAt) - Date.parse(job.startedAt)) / 1_000;
-  const now = job.state === 'running' ? speed(job.rows ?? job.progress) : null;
-  const left = remaining(job);
+  const isAdvancing = useHasLeader() && job.state === 'running';
+  const now = speed(job.rows ?? job.progress);
+  const left = isAdvancing ? remaining(job) : null;
   const changed = job.sink?.changed ?? null;
   const unwritten = job.sink?.details?.isUnwrittenUnknown ? null : (job.sink?.unwritten ?? 0);
   const [failures, unit] =
@@ -321,7 +329,7 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
           {job.rows ? doneRowsText(job.rows) : `${count(done + uncertain)} of ${plural(total, unitOf(job))}`}
         </dd>
       </div>
-      {job.state !== 'running' || (job.backlog !== undefined && leased === 0) ? null : (
+      {!isAdvancing || (job.backlog !== undefined && leased === 0) ? null : (
         <div>
           <dt>Speed</dt>
           <dd>{now ?? '–'}</dd>

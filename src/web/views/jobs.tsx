@@ -3,17 +3,19 @@
  */
 
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { summaryOf } from '../../protocol/api/job-summary.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { useMay } from '../data/access.ts';
 import type { Page } from '../data/feeds.ts';
 import { useFeed } from '../data/feeds.ts';
+import { labelsText, labelWords } from '../data/labels.ts';
 import { RUN_BASE } from '../data/local-run.ts';
 import type { Query } from '../data/location.ts';
 import { goTo, linkTo, refine } from '../data/place.ts';
 import { Ago } from '../parts/ago.tsx';
+import { useHasLeader } from '../parts/leader.tsx';
 import { Empty, Loaded } from '../parts/notes.tsx';
 import { Pager } from '../parts/pager.tsx';
 import { Progress } from '../parts/progress.tsx';
@@ -59,7 +61,7 @@ function pathOf({ search = '', state = '', label = '', since = '', after = '' }:
   const parameters = new URLSearchParams({ limit: String(PAGE_SIZE) });
   if (search !== '') parameters.set('search', search);
   if (state !== '') parameters.set('state', state);
-  for (const one of label.split(',')) if (one !== '') parameters.append('label', one);
+  for (const one of labelWords(label)) parameters.append('label', one);
   if (after !== '') parameters.set('after', after);
   const from = startOf(since);
   if (from !== null) parameters.set('since', from);
@@ -76,13 +78,20 @@ function startOf(since: string): string | null {
 }
 
 function Filters({ query }: { readonly query: Query }): JSX.Element {
-  const timer = useRef<ReturnType<typeof setTimeout>>(undefined);
-  useEffect(() => () => clearTimeout(timer.current), []);
-  const change = (changes: Query): void => refine(['jobs'], { ...query, after: null, ...changes });
-  const later = (changes: Query): void => {
-    clearTimeout(timer.current);
-    timer.current = setTimeout(() => change(changes), TYPING_MS);
+  // The boxes show the address, except for the text that has not reached it yet.
+  const [typed, setTyped] = useState<Query | null>(null);
+  const shown = { ...query, ...typed };
+  const change = (changes: Query): void => {
+    refine(['jobs'], { ...shown, after: null, ...changes });
+    setTyped(null);
   };
+  const later = (changes: Query): void => setTyped({ ...typed, ...changes });
+  // A layout effect cancels the timer at once, so that it cannot apply an older text.
+  useLayoutEffect(() => {
+    if (typed === null) return;
+    const timer = setTimeout(() => change({}), TYPING_MS);
+    return () => clearTimeout(timer);
+  }, [typed, query]);
   const chosen = (query['state'] ?? '').split(',').filter((state) => state !== '');
   const toggled = (state: JobState): string =>
     STATES.filter((one) => (one === state) !== chosen.includes(one)).join(',');
@@ -93,14 +102,14 @@ function Filters({ query }: { readonly query: Query }): JSX.Element {
         aria-label="Search jobs"
         placeholder="Search by title, job type, label or id"
         data-search
-        defaultValue={query['search'] ?? ''}
+        value={shown['search'] ?? ''}
         onInput={(event) => later({ search: event.currentTarget.value })}
       />
       <input
         aria-label="Label"
         placeholder="Label, such as team=growth"
-        defaultValue={query['label'] ?? ''}
-        onInput={(event) => later({ label: event.currentTarget.value.trim() })}
+        value={shown['label'] ?? ''}
+        onInput={(event) => later({ label: event.currentTarget.value })}
       />
       <select
         aria-label="Submitted"
@@ -160,6 +169,7 @@ interface JobListProps {
 /** Only jobs on the current page count as selected, so no action reaches one that the user does not see. */
 function JobList({ jobs, query }: JobListProps): JSX.Element {
   const maySelect = useMay()('operate') && RUN_BASE === null;
+  const hasLeader = useHasLeader();
   const [ids, setIds] = useState<readonly string[]>([]);
   const checkbox = (label: string, covered: readonly JobJson[]): JSX.Element | null => {
     const own = covered.map(({ id }) => id);
@@ -194,16 +204,22 @@ function JobList({ jobs, query }: JobListProps): JSX.Element {
             <td>
               <Progress job={job} />
             </td>
-            <td class="speed">
-              {job.state === 'running' && job.backlog === undefined ? (speed(job.rows ?? job.progress) ?? '') : ''}
-              <span class="quiet">{outlook(job)}</span>
-            </td>
+            <td class="speed">{hasLeader ? <Speed job={job} /> : null}</td>
             <td>
               <Ago at={job.createdAt} />
             </td>
           </tr>
         ))}
       </Table>
+    </>
+  );
+}
+
+function Speed({ job }: { readonly job: JobJson }): JSX.Element {
+  return (
+    <>
+      {job.state === 'running' && job.backlog === undefined ? (speed(job.rows ?? job.progress) ?? '') : ''}
+      <span class="quiet">{outlook(job)}</span>
     </>
   );
 }
@@ -219,7 +235,7 @@ interface LabelsProps {
 }
 
 export function Labels({ labels, query }: LabelsProps): JSX.Element | null {
-  const all = Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+  const all = Object.entries(labels).map(([key, value]) => labelsText({ [key]: value }));
   if (all.length === 0) return null;
   return (
     <span class="labels">
