@@ -10,18 +10,19 @@ export interface MockNode {
   readonly close: () => Promise<void>;
 }
 
-/** The answer to `GET /v1/PATH`; null: 404. `step` counts the answers. */
+/** The answer to a request for `/v1/PATH`. An array is sent as JSON lines, and null as 404. `step` counts the answers. */
 export type Answers = (path: string, query: URLSearchParams, step: number) => object | null;
 
 export async function startMockNode(answers: Answers): Promise<MockNode> {
-  const app = fastify();
+  const app = fastify({ forceCloseConnections: true });
   let step = 0;
   for (const { method, url, handle } of WEB_ROUTES) {
     app.route({ method, url, handler: (request, reply) => handle({ context: null, request, reply }) });
   }
-  app.get('/v1/*', async (request, reply) => {
+  app.all('/v1/*', async (request, reply) => {
     const { pathname, searchParams } = new URL(request.url, 'http://mock');
     const body = answers(pathname.slice('/v1/'.length), searchParams, step++);
+    if (Array.isArray(body)) return reply.send(body.map((row) => `${JSON.stringify(row)}\n`).join(''));
     if (body !== null) return reply.send(body);
     return reply.code(404).send({ code: 'NOT_FOUND', status: 404, detail: 'not mocked', retryable: false });
   });

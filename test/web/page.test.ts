@@ -116,6 +116,25 @@ describe('the web page', needs('chromium'), () => {
     expect(await violationsOn(tab, 'lost voter')).toEqual([]);
   });
 
+  test('the last of three voters says that its running job does not advance', nightly(), async () => {
+    const own = await startCluster(voters(1));
+    const { cluster } = own;
+    await own.joined(...cluster.ids);
+    const metadata = { command: ['sleep', '0.2'], perPoint: true };
+    const { id } = await own.submit({ name: 'exec', start: 0, end: 100_000, metadata });
+    const tab = await must(browser, 'it is started').newPage();
+    onTestFinished(() => tab.close());
+    tab.setDefaultTimeout(120_000);
+    await tab.goto(`${cluster.url('n3')}/#/jobs/${id}`);
+    await tab.getByText('at this speed').waitFor();
+    for (const node of ['n1', 'n2']) await cluster.signal(node, 'SIGKILL');
+    await tab.reload();
+    await tab.getByText('Nothing advances').waitFor();
+    await tab.getByText('The bar as a table').waitFor();
+    expect(await tab.locator('main').textContent()).not.toMatch(/at this speed|In progress \d/);
+    expect(await violationsOn(tab, 'no leader')).toEqual([]);
+  });
+
   test('a failed range shows its error and output, and a retry ends with every point covered', async () => {
     writeFileSync(file('go'), '');
     await page().getByRole('link', { name: 'Jobs', exact: true }).click();
