@@ -128,13 +128,7 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
   const [buckets, setBuckets] = useState<number | null>(null);
   const whole = { from: job.start, to: job.end };
   const view = viewOf(query, whole);
-  const { data, error } = useFeed<JobMapJson>(buckets === null ? null : mapPath(job, view, buckets), everyMs);
-  // Keep the last map, since a node that is gone cannot send one for another width or zoom.
-  const lastMap = useRef(data);
-  if (error === null || data !== null) lastMap.current = data;
-  const known = lastMap.current;
-  const hasLeader = useHasLeader();
-  const map = useMemo(() => (known === null || hasLeader ? known : withoutTasks(known)), [known, hasLeader]);
+  const map = useMap(buckets === null ? null : mapPath(job, view, buckets), everyMs);
   const show = (part: View): void => {
     const isAll = isWhole(part, whole);
     refine(['jobs', job.id], { from: isAll ? null : String(part.from), to: isAll ? null : String(part.to) });
@@ -194,6 +188,17 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
       </div>
     </>
   );
+}
+
+/** Polls the map. Without a leader it has no tasks, since their workers may be gone. */
+function useMap(path: string | null, everyMs: number): JobMapJson | null {
+  const { data, error } = useFeed<JobMapJson>(path, everyMs);
+  // Keep the last map, since a node that is gone cannot send one for another width or zoom.
+  const last = useRef(data);
+  if (error === null || data !== null) last.current = data;
+  const map = last.current;
+  const hasLeader = useHasLeader();
+  return useMemo(() => (map === null || hasLeader ? map : withoutTasks(map)), [map, hasLeader]);
 }
 
 function withoutTasks(map: JobMapJson): JobMapJson {
