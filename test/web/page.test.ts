@@ -278,12 +278,13 @@ describe('the web page', needs('chromium'), () => {
 
   test('the page of a job names a doubt about its result', nightly(), async () => {
     const url = (await startCluster(voters(1, ['n1']))).cluster.url('n1');
-    const work = 'for await (const _ of task.points()); await task.emit({ total: 2 }).catch(() => {});';
+    const work =
+      'for await (const _ of task.points()) task.acknowledge(); await task.emit({ total: 2 }).catch(() => {});';
     mkdirSync(file('late'));
     writeFileSync(file('late/index.js'), `export class Client { async work(task) { ${work} } }`);
     const { id } = await new PolarisClient({ urls: [url] }).submit({ code: file('late'), start: 0, end: 1 });
     await page().goto(`${url}/#/jobs/${id}`);
-    await page().getByText('The result is in doubt: the result lacks rows').waitFor();
+    await page().getByText('Not verified: the result lacks rows').waitFor();
     await page().goto('/');
   });
 
@@ -300,7 +301,10 @@ describe('the web page', needs('chromium'), () => {
     );
     const loop = 'for await (const _ of task.chunks(5000)) await new Promise((resolve) => setTimeout(resolve, 200));';
     mkdirSync(file('cut'));
-    writeFileSync(file('cut/index.js'), `export class Client { async work(task) { ${loop} } }`);
+    writeFileSync(
+      file('cut/index.js'),
+      `export class Client { static commitEvery = 100; async work(task) { ${loop} } }`,
+    );
     const client = new PolarisClient({ urls: [url] });
     const { id } = await client.submit({ code: file('cut'), start: 0, end: 1e9 });
     await page().goto(`${url}/#/jobs/${id}`);
