@@ -116,6 +116,25 @@ describe('the web page', needs('chromium'), () => {
     expect(await violationsOn(tab, 'lost voter')).toEqual([]);
   });
 
+  test('the last of three voters says that its running job does not advance', nightly(), async () => {
+    const own = await startCluster(voters(1));
+    const { cluster } = own;
+    await own.joined(...cluster.ids);
+    const metadata = { command: ['sleep', '0.2'], perPoint: true };
+    const { id } = await own.submit({ name: 'exec', start: 0, end: 100_000, metadata });
+    const tab = await must(browser, 'it is started').newPage();
+    onTestFinished(() => tab.close());
+    tab.setDefaultTimeout(120_000);
+    await tab.goto(`${cluster.url('n3')}/#/jobs/${id}`);
+    await tab.getByText('at this speed').waitFor();
+    for (const node of ['n1', 'n2']) await cluster.signal(node, 'SIGKILL');
+    await tab.reload();
+    await tab.getByText('Nothing advances').waitFor();
+    await tab.getByText('The bar as a table').waitFor();
+    expect(await tab.locator('main').textContent()).not.toMatch(/at this speed|In progress \d/);
+    expect(await violationsOn(tab, 'no leader')).toEqual([]);
+  });
+
   test('a failed range shows its error and output, and a retry ends with every point covered', async () => {
     writeFileSync(file('go'), '');
     await page().getByRole('link', { name: 'Jobs', exact: true }).click();
@@ -259,12 +278,13 @@ describe('the web page', needs('chromium'), () => {
 
   test('the page of a job names a doubt about its result', nightly(), async () => {
     const url = (await startCluster(voters(1, ['n1']))).cluster.url('n1');
-    const work = 'for await (const _ of task.points()); await task.emit({ total: 2 }).catch(() => {});';
+    const work =
+      'for await (const _ of task.points()) task.acknowledge(); await task.emit({ total: 2 }).catch(() => {});';
     mkdirSync(file('late'));
     writeFileSync(file('late/index.js'), `export class Client { async work(task) { ${work} } }`);
     const { id } = await new PolarisClient({ urls: [url] }).submit({ code: file('late'), start: 0, end: 1 });
     await page().goto(`${url}/#/jobs/${id}`);
-    await page().getByText('The result is in doubt: the result lacks rows').waitFor();
+    await page().getByText('Not verified: the result lacks rows').waitFor();
     await page().goto('/');
   });
 
@@ -281,7 +301,10 @@ describe('the web page', needs('chromium'), () => {
     );
     const loop = 'for await (const _ of task.chunks(5000)) await new Promise((resolve) => setTimeout(resolve, 200));';
     mkdirSync(file('cut'));
-    writeFileSync(file('cut/index.js'), `export class Client { async work(task) { ${loop} } }`);
+    writeFileSync(
+      file('cut/index.js'),
+      `export class Client { static commitEvery = 100; async work(task) { ${loop} } }`,
+    );
     const client = new PolarisClient({ urls: [url] });
     const { id } = await client.submit({ code: file('cut'), start: 0, end: 1e9 });
     await page().goto(`${url}/#/jobs/${id}`);
