@@ -182,7 +182,9 @@ function OtherFinding({ finding }: { readonly finding: Finding }): JSX.Element {
 }
 
 /** Returns the one-click remedy for a finding, if there is one. */
-function actionFor({ code, job, node }: Finding): Action | null {
+function actionFor({ code, job, node, remedy }: Finding): Action | null {
+  // Failed points that were all skipped can only be acknowledged.
+  if (remedy?.startsWith('polaris job acknowledge')) return null;
   if (job !== null && code === 'job-has-failures') return retryAction('Retry', { id: job });
   if (job !== null && code === 'job-unapproved') return jobAction('Approve', 'approve', { id: job });
   if (job !== null && code === 'job-paused') return jobAction('Resume', 'resume', { id: job });
