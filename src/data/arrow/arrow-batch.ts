@@ -9,7 +9,7 @@
  *
  * Invariant: reading any value of a column stays inside the column's buffers.
  */
-import { isUtf8 } from 'node:buffer';
+import { isAscii, isUtf8 } from 'node:buffer';
 import { type Data, type DataType, type FixedSizeBinary, type FixedSizeList, RecordBatch, Struct } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
@@ -221,12 +221,9 @@ class ColumnReader {
   }
 
   #requireOffsets(column: WireColumn, offsets: Int32Array | BigInt64Array, end: number): void {
-    let before: number | bigint = 0;
-    for (const offset of offsets) {
-      if (offset < before) throw this.#error(`the offsets of column ${column.path} decrease`);
-      before = offset;
-    }
-    if (before > end) throw this.#error(`the offsets of column ${column.path} reach ${before} of ${end}`);
+    if (!ascends(offsets)) throw this.#error(`the offsets of column ${column.path} decrease`);
+    const last = offsets.at(-1)!;
+    if (last > end) throw this.#error(`the offsets of column ${column.path} reach ${last} of ${end}`);
   }
 
   #byteStrings(column: WireColumn, base: Base): Data {
@@ -245,7 +242,8 @@ class ColumnReader {
   #requireText(column: WireColumn, data: Data): void {
     const { values, valueOffsets, length } = data;
     const [start, end] = [Number(valueOffsets[0]), Number(valueOffsets[length])];
-    if (isUtf8(values.subarray(start, end)) && startsCharacters(values, valueOffsets, end)) return;
+    const all = values.subarray(start, end);
+    if (isAscii(all) || (isUtf8(all) && startsCharacters(values, valueOffsets, end))) return;
     for (let row = 0; row < length; row++) {
       const text = values.subarray(Number(valueOffsets[row]), Number(valueOffsets[row + 1]));
       if (isUtf8(text) || !data.getValid(row)) continue;
@@ -332,10 +330,16 @@ function asNumbers(Numbers: NumbersConstructor, bytes: Uint8Array): Numbers {
   return new Numbers(aligned.buffer, aligned.byteOffset, aligned.byteLength / Numbers.BYTES_PER_ELEMENT);
 }
 
+/** Whether no offset is negative, or lower than the one before it. */
+function ascends(offsets: Int32Array | BigInt64Array): boolean {
+  for (let row = 1; row < offsets.length; row++) if (offsets[row]! < offsets[row - 1]!) return false;
+  return offsets[0]! >= 0;
+}
+
 /** Whether all offsets are at character boundaries, given that the whole buffer is valid UTF-8. */
 function startsCharacters(values: Uint8Array, offsets: Int32Array | BigInt64Array, end: number): boolean {
-  for (const offset of offsets) {
-    const at = Number(offset);
+  for (let row = 0; row < offsets.length; row++) {
+    const at = Number(offsets[row]);
     if (at < end && (values[at]! & 0xc0) === 0x80) return false;
   }
   return true;
