@@ -28,9 +28,19 @@ const DECODED_BYTES_MAX = 16 * MIB;
 
 type ReadAt = (index: number) => Value;
 
-/** The method that `toString` calls after checking its arguments, which takes a third of its time. */
-interface Latin1Slices {
+/** The methods that `toString` calls after checking its arguments, which takes a third of its time. */
+export interface Slices {
   latin1Slice(start: number, end: number): string;
+  utf8Slice(start: number, end: number): string;
+}
+
+/** A column of text whose values are about to be read. */
+export interface DecodedText {
+  readonly data: Data;
+  readonly bytes: Buffer & Slices;
+  readonly isAscii: boolean;
+  /** The bytes as Latin-1. Null if most values are too long to be copied from it. */
+  readonly all: string | null;
 }
 
 /** The values of each column. */
@@ -45,22 +55,39 @@ export function valuesOf(data: Data): Value[] {
   return values;
 }
 
-/**
- * As `reader`, for a caller that reads most values. A column of short ASCII strings, such as words and ids, is decoded in
- * one call, since the overhead of a call exceeds the cost of decoding one value.
- */
+/** As `reader`, for a caller that reads most values. */
 export function scanningReader(data: Data): ReadAt {
-  const bytes = asciiBytes(data, DECODED_BYTES_MAX) as (Buffer & Latin1Slices) | null;
-  if (bytes === null) return reader(data);
+  const text = decodedText(data);
+  return text === null ? reader(data) : decodedReader(text);
+}
+
+/**
+ * Decodes a column of short strings, such as words and ids, in one call, since the overhead of a call exceeds the cost
+ * of decoding one value. Null for a column of another type, or with too many bytes.
+ */
+export function decodedText(data: Data): DecodedText | null {
+  const bytes = textBytes(data);
+  if (bytes === null) return null;
+  const all = bytes.length <= data.length * COPIED_LENGTH_MAX ? bytes.toString('latin1') : null;
+  return { data, bytes, isAscii: isAscii(bytes), all };
+}
+
+export function decodedReader({ data, bytes, isAscii: hasOnlyAscii, all }: DecodedText): ReadAt {
   const offsets = data.valueOffsets;
   const first = offsets[0]!;
-  if (bytes.length === 0) return withNulls(data, () => '');
-  const all = bytes.length <= data.length * COPIED_LENGTH_MAX ? bytes.toString('latin1') : null;
   return withNulls(data, (index) => {
     const start = offsets[index]! - first;
     const end = offsets[index + 1]! - first;
-    return all !== null && end - start <= COPIED_LENGTH_MAX ? all.slice(start, end) : bytes.latin1Slice(start, end);
+    if (all !== null && end - start <= COPIED_LENGTH_MAX && (hasOnlyAscii || isAsciiRange(bytes, start, end)))
+      return all.slice(start, end);
+    return hasOnlyAscii ? bytes.latin1Slice(start, end) : bytes.utf8Slice(start, end);
   });
+}
+
+function isAsciiRange(bytes: Uint8Array, start: number, end: number): boolean {
+  let bits = 0;
+  for (let at = start; at < end; at++) bits |= bytes[at]!;
+  return bits < 0x80;
 }
 
 /**
@@ -68,18 +95,19 @@ export function scanningReader(data: Data): ReadAt {
  * keep any.
  */
 export function transientReader(data: Data): ReadAt {
-  const all = asciiBytes(data, DECODED_BYTES_MAX)?.toString('latin1');
-  if (all === undefined) return reader(data);
+  const bytes = textBytes(data);
+  if (bytes === null || !isAscii(bytes)) return scanningReader(data);
+  const all = bytes.toString('latin1');
   const offsets = data.valueOffsets;
   const first = offsets[0]!;
   return withNulls(data, (index) => all.slice(offsets[index]! - first, offsets[index + 1]! - first));
 }
 
-/** The bytes of a text column. Null if they are too many, or not all ASCII. */
-function asciiBytes({ type, length, values, valueOffsets: offsets }: Data, bytesMax: number): Buffer | null {
+/** The bytes of a text column. Null if they are too many. */
+function textBytes({ type, length, values, valueOffsets: offsets }: Data): DecodedText['bytes'] | null {
   if (kindOf(type) !== 'utf8' || !(offsets instanceof Int32Array) || length === 0) return null;
   const bytes = Buffer.from(values.buffer, values.byteOffset + offsets[0]!, offsets[length]! - offsets[0]!);
-  return bytes.length <= bytesMax && isAscii(bytes) ? bytes : null;
+  return bytes.length <= DECODED_BYTES_MAX ? (bytes as DecodedText['bytes']) : null;
 }
 
 /** Returns a function that reads the value at an index of this slice. */
@@ -88,7 +116,14 @@ export function reader(data: Data): ReadAt {
 }
 
 export function withNulls(data: Data, read: ReadAt): ReadAt {
-  return data.nullCount > 0 ? (index) => (data.getValid(index) ? read(index) : null) : read;
+  const bits = validityOf(data);
+  const { offset } = data;
+  return bits === null ? read : (index) => (isBitSet(bits, offset + index) ? read(index) : null);
+}
+
+/** Returns the bitmap in which bit `data.offset + row` is clear for a null. Null if no bit needs to be read. */
+export function validityOf({ nullCount, nullBitmap }: Data): Uint8Array | null {
+  return nullCount > 0 && nullBitmap?.length > 0 ? nullBitmap : null;
 }
 
 function validReader(data: Data): ReadAt {

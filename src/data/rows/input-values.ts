@@ -11,7 +11,7 @@ import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { classOf } from '../../base/collections/object-kinds.ts';
 import { columnsIn } from '../arrow/column-builder.ts';
 import { bitsOf, elementOf, fieldsOf, kindOf, unitOf } from '../arrow/column-type.ts';
-import { reader, type StructValue, scanningReader, type Value, withNulls } from '../arrow/column-values.ts';
+import { decodedReader, decodedText, reader, type StructValue, type Value, withNulls } from '../arrow/column-values.ts';
 import {
   hasSheetValues,
   hasWrittenJson,
@@ -24,7 +24,7 @@ import { entriesOf, isJson, isObject, type Json, parseJson } from '../text/json-
 import { parseCell } from '../text/text-cells.ts';
 import { floor, shortestOf, textOf } from '../text/value-text.ts';
 import { EXACT_COLUMN } from './plain-rows.ts';
-import { type ReadRow, rowBuilder } from './row-builder.ts';
+import { type CellSource, type ReadRow, rowBuilder } from './row-builder.ts';
 import { IN_COLUMN, parseTaggedJson, spelledDate } from './tagged-json.ts';
 import { asItemType, TYPED_ARRAYS, VIEW_TYPE } from './typed-lists.ts';
 
@@ -93,17 +93,26 @@ export function savedRowReader(batch: RecordBatch): ReadRow {
 function objectReader(batch: RecordBatch, reading: Reading): ReadRow {
   const columns = columnsIn(batch).filter(({ field }) => field.name !== EXACT_COLUMN);
   const names = columns.map(({ field }) => field.name);
-  const readers = columns.map(({ field, data }) => plainReader(field, data, reading));
-  return rowBuilder(names, readers);
+  const sources = columns.map(({ field, data }) => cellSource(field, data, reading));
+  return rowBuilder(names, sources);
 }
 
 export function plainReader(field: Field, data: Data, reading: Reading = {}): (index: number) => unknown {
+  return cellSource(field, data, reading).read;
+}
+
+function cellSource(field: Field, data: Data, reading: Reading): CellSource {
   const convert = writtenConverter(field) ?? fieldConverter(field, reading);
-  const read = convert === exactInteger ? integerReader(data) : scanningReader(data);
-  if (convert === unchanged || convert === exactInteger) return read;
-  return (index) => {
-    const value = read(index);
-    return value === null ? null : convert(value);
+  if (convert === exactInteger) return { read: integerReader(data), numbers: data };
+  const text = decodedText(data);
+  const read = text === null ? reader(data) : decodedReader(text);
+  if (convert === unchanged && text !== null) return { read, text };
+  if (convert === unchanged) return kindOf(data.type) === 'float' ? { read, numbers: data } : { read };
+  return {
+    read: (index) => {
+      const value = read(index);
+      return value === null ? null : convert(value);
+    },
   };
 }
 

@@ -29,7 +29,19 @@ export function originalRows(batch: RecordBatch): unknown[] {
 export function tableRows(batch: RecordBatch): unknown[] {
   if (hasOriginals(batch)) return originalRows(batch);
   const read = rowReader(batch);
-  return Array.from({ length: batch.numRows }, (_, at) => read(at));
+  const rows = new Array<unknown>(batch.numRows);
+  for (let at = 0; at < rows.length; at++) rows[at] = read(at);
+  return rows;
+}
+
+/** The `tableRows` of all batches. `flatMap` would take longer than building the rows. */
+export function allTableRows(batches: readonly RecordBatch[]): unknown[] {
+  const rows: unknown[] = [];
+  for (const batch of batches) {
+    const some = tableRows(batch);
+    for (let at = 0; at < some.length; at++) rows.push(some[at]);
+  }
+  return rows;
 }
 
 /** Writes the text of every row, so that other column types do not change it. */
