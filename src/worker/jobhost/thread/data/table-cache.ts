@@ -10,7 +10,7 @@ import type { Handle } from '../../../../base/tables/handle.ts';
 import { MIB } from '../../../../base/units.ts';
 import { withoutExact } from '../../../../data/rows/exact-rows.ts';
 import { withObjects } from '../../../../data/rows/json-objects.ts';
-import { tableRows, withoutOriginals } from '../../../../data/rows/original-rows.ts';
+import { allTableRows, withoutOriginals } from '../../../../data/rows/original-rows.ts';
 import { viewedTable } from '../../../../jobtype/views/arrow-views.ts';
 import type { TaskOrder } from '../../../../protocol/wire/messages.ts';
 import { BROADCAST_BYTES_MAX, BROADCAST_IDLE_MS, findTable } from '../../../../state/model/broadcast-tables.ts';
@@ -44,14 +44,14 @@ export class SharedTable {
   /** Returns new objects, since a task may change them, and its result must not depend on earlier tasks. */
   rows(): unknown[] {
     if (this.#templates === undefined) {
-      const rows = this.#batches.flatMap(tableRows);
+      const rows = allTableRows(this.#batches);
       const cells = this.#batches.reduce((sum, { numRows, numCols }) => sum + numRows * numCols, 0);
       const bytes = this.#batches.reduce((sum, { data }) => sum + data.byteLength, 0);
       const isSmall = cells <= TEMPLATE_CELLS_MAX && bytes <= TEMPLATE_BYTES_MAX;
       this.#templates = isSmall && rows.every(isFlat) ? rows : null;
       if (this.#templates === null) return rows;
     }
-    return this.#templates?.map((row) => ({ ...row })) ?? this.#batches.flatMap(tableRows);
+    return this.#templates?.map((row) => ({ ...row })) ?? allTableRows(this.#batches);
   }
 }
 
