@@ -394,9 +394,9 @@ export class ColumnNames {
     this.#lastKeys = last;
   }
 
-  /** Counts a row whose keys were all added before. */
-  addKnown(): void {
-    this.#growth.isEndlessWith(false);
+  /** Counts rows whose keys were all added before. */
+  addKnown(count = 1): void {
+    this.#growth.addKnown(count);
   }
 }
 

@@ -9,35 +9,39 @@
 import type { RecordBatch } from 'apache-arrow';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { batchOf } from '../arrow/column-builder.ts';
-import {
-  CELL_BYTES,
-  type Cell,
-  EXACT_COLUMN,
-  type FlatRows,
-  isRow,
-  OBJECT_BYTES,
-  ORIGINAL_COLUMN,
-} from './plain-rows.ts';
+import { CELL_BYTES, type Cell, EXACT_COLUMN, type FlatRows, OBJECT_BYTES, ORIGINAL_COLUMN } from './plain-rows.ts';
+import { rowSetter, type SetRow } from './row-setter.ts';
 import { RowShape } from './row-shape.ts';
 import { MISFIT, ScalarColumn } from './scalar-column.ts';
 
 /** Many outputs have only a few rows. */
 const FIRST_CAPACITY = 8;
+/** Up to a batch of rows, the capacity grows faster, since each step costs an allocation for each column. */
+const SMALL_GROWTH = 4;
 
 export class UniformRows {
   readonly #keys: readonly string[];
   readonly #columns: readonly ScalarColumn[];
   readonly #hasOriginals: boolean;
+  /** The size of a row without its texts. */
+  readonly #rowBytesMin: number;
   /** The estimated size of each row, as `PlainRows` counts it. */
   #sizes = new Uint32Array(0);
   #count = 0;
   #bytes = 0;
+  /** Null until the first row of job code, when the types of most columns are known. */
+  #setRow: SetRow | null = null;
 
   /** @param keys as in `FlatRows` */
   constructor(keys: readonly string[]) {
     this.#keys = keys;
     this.#columns = keys.map(() => new ScalarColumn());
     this.#hasOriginals = keys.at(-1) === ORIGINAL_COLUMN;
+    this.#rowBytesMin = OBJECT_BYTES + CELL_BYTES * (keys.length - Number(this.#hasOriginals));
+  }
+
+  get count(): number {
+    return this.#count;
   }
 
   get bytes(): number {
@@ -45,25 +49,34 @@ export class UniformRows {
   }
 
   /**
-   * Copies an object of job code. Returns its size, or null if it does not fit.
-   * @param hasOriginal whether `PlainRows` would give it ORIGINAL_COLUMN
+   * Copies an object of job code, or a list of them. Returns their size, or null if one does not fit.
+   * @param hasOriginal whether `PlainRows` would give them ORIGINAL_COLUMN
    */
-  addRow(row: unknown, hasOriginal: boolean, bytesMax: number): number | null {
-    if (!isRow(row) || Object.getPrototypeOf(row) !== Object.prototype || hasOriginal !== this.#hasOriginals)
-      return null;
-    const keys = this.#keys;
-    const columns = this.#columns;
-    const index = this.#nextIndex();
-    let size = OBJECT_BYTES;
-    let at = 0;
-    // V8 reads the fields of such a loop by their position. An inherited key matches no column.
-    for (const key in row) {
-      const bytes = key === keys[at] ? columns[at++]!.set(index, (row as Record<string, unknown>)[key]) : MISFIT;
-      if (bytes === MISFIT) return null;
-      size += CELL_BYTES + bytes;
+  addGiven(given: unknown, hasOriginal: boolean, bytesMax: number): number | null {
+    if (hasOriginal !== this.#hasOriginals) return null;
+    if (!Array.isArray(given)) return this.#addRow(given, bytesMax);
+    if (given.length * this.#rowBytesMin > bytesMax) return null;
+    const count = this.#count;
+    const bytes = this.#bytes;
+    let isAdded = false;
+    try {
+      for (const row of given) if (this.#addRow(row, bytesMax - (this.#bytes - bytes)) === null) return null;
+      isAdded = this.#count > count;
+      return isAdded ? this.#bytes - bytes : null;
+    } finally {
+      if (!isAdded) this.dropLast(this.#count - count);
     }
-    if (at !== keys.length - (hasOriginal ? 1 : 0) || size > bytesMax) return null;
-    if (hasOriginal) columns[at]!.set(index, '');
+  }
+
+  #addRow(row: unknown, bytesMax: number): number | null {
+    if (typeof row !== 'object' || row === null) return null;
+    const index = this.#nextIndex();
+    const shown = this.#keys.length - Number(this.#hasOriginals);
+    this.#setRow ??= rowSetter(this.#keys.slice(0, shown), this.#columns.slice(0, shown));
+    const textBytes = this.#setRow(row, index);
+    const size = this.#rowBytesMin + textBytes;
+    if (textBytes === MISFIT || size > bytesMax) return null;
+    if (this.#hasOriginals) this.#columns[shown]!.set(index, '');
     this.#append(size);
     return size;
   }
@@ -124,7 +137,7 @@ export class UniformRows {
   #nextIndex(): number {
     const index = this.#count;
     if (index < this.#sizes.length) return index;
-    const sizes = new Uint32Array(Math.max(FIRST_CAPACITY, 2 * index));
+    const sizes = new Uint32Array(Math.max(FIRST_CAPACITY, (index < BATCH_ROWS ? SMALL_GROWTH : 2) * index));
     sizes.set(this.#sizes);
     this.#sizes = sizes;
     for (const column of this.#columns) column.reserve(sizes.length);

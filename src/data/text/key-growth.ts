@@ -17,6 +17,11 @@ export class KeyGrowth {
   #rows = 0;
   #rowsWithNewKey = 0;
 
+  /** Counts rows without a new key. */
+  addKnown(count: number): void {
+    this.#rows += count;
+  }
+
   /** Counts a row, and returns whether the rows are to be refused. */
   isEndlessWith(hasNewKey: boolean): boolean {
     this.#rows++;

@@ -62,7 +62,7 @@ const POINTS = fc.uniqueArray(fc.tuple(NAMES, KINDS), { selector: ([name]) => na
 const streamOf = (batches: Iterable<RecordBatch>) => bytesOf(writeArrowStream(sourceOf(...batches)));
 const batchesIn = async (file: RowFile) => arrayOf((await readArrowBytes(file.end(0) ?? readFileSync(path))).batches());
 
-/** Emits a row as a task does. Returns whether it needed no copy. */
+/** Emits a row or a list as a task does. Returns whether it needed no copy. */
 function emit(file: RowFile, row: object, fidelity: Fidelity, point: number): boolean {
   const work = { start: point, end: point + 1 };
   if (file.addUniform(row, fidelity, work, Number.POSITIVE_INFINITY) !== null) return true;
@@ -72,6 +72,7 @@ function emit(file: RowFile, row: object, fidelity: Fidelity, point: number): bo
 
 test('a file has the bytes that the copies of its rows give', async () => {
   let directCount = 0;
+  let directLists = 0;
   const fidelities = fc.constantFrom<Fidelity>('columns', 'result', 'originals');
   const property = fc.asyncProperty(POINTS, fidelities, async ([first, points], fidelity) => {
     const file = new RowFile(path, undefined, MIB);
@@ -79,7 +80,7 @@ test('a file has the bytes that the copies of its rows give', async () => {
     emit(file, first, fidelity, 0);
     for (const [at, { rows, isList, fails }] of points.entries()) {
       const mark = file.mark();
-      if (isList) file.add(new PlainRows(rows, fidelity), { start: at + 1, end: at + 2 });
+      if (isList) directLists += Number(emit(file, rows, fidelity, at + 1));
       else directCount += rows.filter((row) => emit(file, row, fidelity, at + 1)).length;
       if (fails) file.rewind(mark);
       else kept.push(...rows);
@@ -91,6 +92,7 @@ test('a file has the bytes that the copies of its rows give', async () => {
   });
   await fc.assert(property, { seed: SEED, numRuns: 500 });
   expect(directCount).toBeGreaterThan(1_000);
+  expect(directLists).toBeGreaterThan(300);
 });
 
 test.each([

@@ -59,12 +59,13 @@ export class RowFile {
     else for (const offset of rows.offsets) this.#origins.add(work.start + offset, work.start + offset + 1, 1);
   }
 
-  /** Adds an object of job code if that needs no check. Returns its size, or null if `add` must take a copy of it. */
-  addUniform(row: unknown, fidelity: Fidelity, work: Range, bytesMax: number): number | null {
+  /** Adds rows of job code if that needs no check. Returns their size, or null if `add` must take a copy of them. */
+  addUniform(rows: unknown, fidelity: Fidelity, work: Range, bytesMax: number): number | null {
     const uniform = this.#uniform;
     if (uniform === null) return null;
-    const size = uniform.addRow(row, fidelity === 'originals', Math.min(bytesMax, this.#roomBytes - uniform.bytes));
-    if (size !== null) this.#origins.add(work.start, work.end, 1);
+    const { count } = uniform;
+    const size = uniform.addGiven(rows, fidelity === 'originals', Math.min(bytesMax, this.#roomBytes - uniform.bytes));
+    if (size !== null) this.#origins.add(work.start, work.end, uniform.count - count);
     return size;
   }
 

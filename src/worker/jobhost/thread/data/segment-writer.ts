@@ -134,14 +134,14 @@ export class SegmentWriter {
     this.#segment.unacknowledgedBytes = bytes;
   }
 
-  /** Writes an object of job code that is like the rows before it. Returns false if `write` must take a copy of it. */
-  writeUniform(row: unknown, fidelity: Fidelity, work: Range): boolean {
+  /** Writes objects of job code that are like the rows before them. Returns false if `write` must take a copy. */
+  writeUniform(rows: unknown, fidelity: Fidelity, work: Range): boolean {
     const segment = this.#segment;
     const { routing, bytesMax = OUTPUT_BYTES_MAX } = this.#options;
     if (this.#isClosed || routing !== undefined || !(segment?.file instanceof RowFile)) return false;
-    const size = segment.file.addUniform(row, fidelity, work, bytesMax - segment.unacknowledgedBytes);
+    const size = segment.file.addUniform(rows, fidelity, work, bytesMax - segment.unacknowledgedBytes);
     if (size === null) return false;
-    this.#columns?.addKnown();
+    this.#columns?.addKnown(Array.isArray(rows) ? rows.length : 1);
     segment.hasUnacknowledged = true;
     segment.unacknowledgedBytes += size;
     return true;

@@ -36,7 +36,7 @@ export interface TaskData {
    * the next one must wait.
    */
   emit(batch: unknown, work: EmittedPoints): Promise<void> | undefined;
-  /** Adds one row without `PlainRows` if it is like the rows before it, and need not wait. Otherwise returns false. */
+  /** Adds rows without `PlainRows` if they are like the rows before them, and need not wait. Otherwise returns false. */
   emitUniform?(row: unknown, fidelity: Fidelity, work: EmittedPoints): boolean;
   /** Points below the cursor are acknowledged, and so are their outputs. */
   acknowledged(cursor: Point): void;
