@@ -1,16 +1,16 @@
 /**
- * Writes CSV cells of text and integers straight from the buffers of a column, without a string per cell.
+ * Writes CSV cells of text and numbers straight from the buffers of a column, without a string per cell.
  *
  * Invariant: a cell gets the same bytes as from `fallback`, which converts its value to a string. Rare cells, such as
  * blank text and integers beyond 2^53, are left to it.
  */
 import { isAscii, isUtf8 } from 'node:buffer';
 import type { Data } from 'apache-arrow';
+import { isBitSet } from '../arrow/bits.ts';
+import { validityOf } from '../arrow/column-values.ts';
+import type { CellAppender, CsvCells } from './csv-lines.ts';
 import type { CsvStyle } from './csv-style.ts';
 import { type TextBuffer, viewOf } from './text-buffer.ts';
-
-/** Appends the cell of a row. */
-export type CellAppender = (row: number) => void;
 
 const TAB = 0x09;
 export const LF = 0x0a;
@@ -25,7 +25,21 @@ export function isBlankByte(byte: number): boolean {
   return byte === SPACE || byte === TAB;
 }
 
-export function integerAppender(column: Data, out: TextBuffer, fallback: CellAppender): CellAppender {
+/** @param column has 64-bit floats */
+export function floatCells(column: Data, out: TextBuffer, fallback: CellAppender): CsvCells {
+  const values: Float64Array = column.values;
+  const append = skippingNulls(column, (row) => {
+    if (!out.addFraction(values[row]!)) fallback(row);
+  });
+  return { kind: 'other', append };
+}
+
+export function integerCells(column: Data, out: TextBuffer, fallback: CellAppender): CsvCells {
+  const append = integerAppender(column, out, fallback);
+  return column.values instanceof BigInt64Array ? { kind: 'int64', column, append } : { kind: 'other', append };
+}
+
+function integerAppender(column: Data, out: TextBuffer, fallback: CellAppender): CellAppender {
   const { values } = column;
   if (!(values instanceof BigInt64Array || values instanceof BigUint64Array))
     return skippingNulls(column, (row) => out.addInteger(values[row]));
@@ -42,12 +56,12 @@ export function integerAppender(column: Data, out: TextBuffer, fallback: CellApp
   });
 }
 
-export function textAppender(column: Data, style: CsvStyle, out: TextBuffer, fallback: CellAppender): CellAppender {
+export function textCells(column: Data, style: CsvStyle, out: TextBuffer, fallback: CellAppender): CsvCells {
   const { separator = ',', hasQuotes = true } = style;
   const values = Buffer.from(column.values.buffer, column.values.byteOffset, column.values.length);
   const offsets = offsetsOf(column);
   // Decoding replaces malformed bytes, so they must not be copied.
-  if (!hasOnlyUtf8(values, offsets)) return fallback;
+  if (!hasOnlyUtf8(values, offsets)) return { kind: 'other', append: fallback };
   const view = viewOf(values);
   const isTsv = separator === '\t';
   const separatorByte = separator.charCodeAt(0);
@@ -63,7 +77,7 @@ export function textAppender(column: Data, style: CsvStyle, out: TextBuffer, fal
     }
     return false;
   };
-  return skippingNulls(column, (row) => {
+  const append = skippingNulls(column, (row) => {
     const start = offsets[row]!;
     const end = offsets[row + 1]!;
     // Whether these cells need quotes depends on the style and on their other characters.
@@ -74,12 +88,15 @@ export function textAppender(column: Data, style: CsvStyle, out: TextBuffer, fal
     else if (hasQuotes) addQuoted(out, values, start, end);
     else fallback(row);
   });
+  return offsets instanceof Int32Array ? { kind: 'text', column, isPlain, append } : { kind: 'other', append };
 }
 
 function skippingNulls(column: Data, append: CellAppender): CellAppender {
-  if (column.nullCount === 0) return append;
+  const bits = validityOf(column);
+  const { offset } = column;
+  if (bits === null) return append;
   return (row) => {
-    if (column.getValid(row)) append(row);
+    if (isBitSet(bits, offset + row)) append(row);
   };
 }
 
@@ -93,8 +110,8 @@ function hasOnlyUtf8(values: Uint8Array, offsets: Int32Array | Float64Array): bo
   const end = offsets.at(-1)!;
   const bytes = values.subarray(offsets[0], end);
   if (isAscii(bytes)) return true;
-  const splitsCharacter = (offset: number) => offset < end && (values[offset]! & 0xc0) === 0x80;
-  return isUtf8(bytes) && !offsets.some(splitsCharacter);
+  for (let row = 0; offsets[row]! < end; row++) if ((values[offsets[row]!]! & 0xc0) === 0x80) return false;
+  return isUtf8(bytes);
 }
 
 function addQuoted(out: TextBuffer, values: Uint8Array, start: number, end: number): void {

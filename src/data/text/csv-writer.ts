@@ -11,11 +11,12 @@
 import { isUtf8 } from 'node:buffer';
 import type { Data, Field, RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { kindOf } from '../arrow/column-type.ts';
+import { bitsOf, kindOf } from '../arrow/column-type.ts';
 import { reader, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { hasWrittenNumbers, isComputed } from './as-written.ts';
-import { type CellAppender, CR, integerAppender, isBlankByte, LF, textAppender } from './csv-cells.ts';
+import { CR, floatCells, integerCells, isBlankByte, LF, textCells } from './csv-cells.ts';
+import { type CsvCells, cellsAppender } from './csv-lines.ts';
 import type { CsvStyle } from './csv-style.ts';
 import { jsonParts, jsonWriter } from './json-writer.ts';
 import { floatText } from './spelled-cell.ts';
@@ -44,15 +45,12 @@ export function writeCsv(batches: BatchSource, style: CsvStyle = {}, hasHeader =
 
 function lineAppender({ schema, data }: RecordBatch, style: CsvStyle, out: TextBuffer): (row: number) => null {
   const { separator = ',', lineEnd = '\n', hasQuotes = true } = style;
-  const columns = schema.fields.map((field, at) => cellAppender(field, data.children[at]!, style, out));
-  const separatorByte = separator.charCodeAt(0);
+  const columns = schema.fields.map((field, at) => cellsOf(field, data.children[at]!, style, out));
+  const appendCells = cellsAppender(columns, separator.charCodeAt(0), out);
   const nulls = nullRow(schema.fields).join(separator);
   return (row) => {
     const start = out.length;
-    for (let at = 0; at < columns.length; at++) {
-      if (at > 0) out.addByte(separatorByte);
-      columns[at]!(row);
-    }
+    appendCells(row);
     const hasOnlySeparators = out.length - start < columns.length;
     if (hasQuotes && hasOnlySeparators) {
       out.length = start;
@@ -73,19 +71,22 @@ function quoteBlankLine(out: TextBuffer, start: number): void {
   out.addText(line.replace(/ +/g, inQuotes));
 }
 
-function cellAppender(field: Field, column: Data, style: CsvStyle, out: TextBuffer): CellAppender {
+function cellsOf(field: Field, column: Data, style: CsvStyle, out: TextBuffer): CsvCells {
   const write = styledWriter(field, style);
   const appender = (read: (row: number) => Value) => (row: number) => out.addText(cellOf(read(row), write));
-  if (respelledDigits(field, style) !== null || getsComma(field, style)) return appender(transientReader(column));
+  if (respelledDigits(field, style) !== null || getsComma(field, style))
+    return { kind: 'other', append: appender(transientReader(column)) };
   const fromValue = appender(reader(column));
   switch (kindOf(field.type)) {
     case 'utf8':
-      return textAppender(column, style, out, fromValue);
+      return textCells(column, style, out, fromValue);
     case 'int':
     case 'duration':
-      return integerAppender(column, out, fromValue);
+      return integerCells(column, out, fromValue);
+    case 'float':
+      return bitsOf(field.type) === 64 ? floatCells(column, out, fromValue) : { kind: 'other', append: fromValue };
     default:
-      return fromValue;
+      return { kind: 'other', append: fromValue };
   }
 }
 

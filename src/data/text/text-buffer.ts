@@ -13,8 +13,9 @@ const LOOPED_BYTES_MAX = 96;
 /** Integers are split at this power of ten, so that their digits are computed with 32-bit arithmetic. */
 const GROUP = 1e9;
 const GROUP_DIGITS = 9;
+const FRACTION_DIGITS_MAX = 6;
 const MINUS = 0x2d;
-const ZERO = 0x30;
+const POINT = 0x2e;
 const ASCII_MAX = 0x7f;
 
 export class TextBuffer {
@@ -27,6 +28,12 @@ export class TextBuffer {
   reserve(count: number): Buffer {
     if (this.length + count > this.#bytes.length) this.#resize(Math.ceil(1.5 * (this.length + count)));
     return this.#bytes;
+  }
+
+  /** Like `reserve`, as a view. */
+  reserveView(count: number): DataView {
+    this.reserve(count);
+    return this.#view;
   }
 
   addByte(byte: number): void {
@@ -74,15 +81,26 @@ export class TextBuffer {
 
   /** Appends the last `count` decimal digits of an integer in `[0, 2^31)`. */
   addDigits(value: number, count = digitCount(value)): void {
-    const bytes = this.reserve(count);
-    const start = this.length;
-    let rest = value;
-    for (let at = start + count - 1; at >= start; at--) {
-      const next = (rest / 10) | 0;
-      bytes[at] = ZERO + rest - 10 * next;
-      rest = next;
+    this.length = putDigits(this.reserveView(count), this.length, value, count);
+  }
+
+  /**
+   * Appends a fraction of at most nine digits, six of them behind its point, as `String` writes it. For any other number
+   * it returns false, and appends nothing. No other decimal of this length has the same float.
+   */
+  addFraction(value: number): boolean {
+    const size = Math.abs(value);
+    if (Number.isInteger(size)) return false;
+    for (let count = 1, scale = 10; count <= FRACTION_DIGITS_MAX && size * scale < GROUP; count++, scale *= 10) {
+      const digits = (size * scale + 0.5) | 0;
+      if (digits / scale !== size) continue;
+      if (value < 0) this.addByte(MINUS);
+      this.addDigits((digits / scale) | 0);
+      this.addByte(POINT);
+      this.addDigits(digits, count);
+      return true;
     }
-    this.length = start + count;
+    return false;
   }
 
   /** Returns the bytes, which the caller may keep, and empties the buffer. */
@@ -116,6 +134,23 @@ export class TextBuffer {
 
 export function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
   return new DataView(buffer, byteOffset, length);
+}
+
+/** Writes an integer in `(-2^31, 2^31)` at a position, and returns the one behind it. */
+export function putInteger(view: DataView, at: number, value: number): number {
+  if (value >= 0) return putDigits(view, at, value, digitCount(value));
+  view.setUint8(at, MINUS);
+  return putDigits(view, at + 1, -value | 0, digitCount(-value));
+}
+
+function putDigits(view: DataView, start: number, value: number, count: number): number {
+  let rest = value;
+  for (let at = start + count - 1; at >= start; at--) {
+    const next = (rest / 10) | 0;
+    view.setUint8(at, 0x30 + rest - 10 * next);
+    rest = next;
+  }
+  return start + count;
 }
 
 function digitCount(value: number): number {
