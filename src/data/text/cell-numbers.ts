@@ -46,6 +46,17 @@ export function shortInteger(bytes: Uint8Array, from: number, to: number): numbe
   return isNegative ? -value : value;
 }
 
+/**
+ * Returns true if JavaScript writes the value of a `shortDecimal` with these bytes. It has no zero at the end of a
+ * fraction, and an exponent below 10^-6.
+ */
+export function isShortest(value: number, bytes: Uint8Array, from: number, to: number): boolean {
+  if (!(Math.abs(value) >= 1e-6)) return value === 0 && to - from === 1;
+  if (bytes[to - 1] !== ZERO) return true;
+  for (let at = from; at < to; at++) if (bytes[at] === POINT) return false;
+  return true;
+}
+
 /** A number with digits on both sides of its point, or without one. */
 export function shortDecimal(bytes: Uint8Array, from: number, to: number, point: number): number {
   if (to - from > DIGITS_MAX + 2) return Number.NaN;

@@ -5,7 +5,7 @@ import type { Data } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { asMeaning, type Meaning } from './as-written.ts';
-import { COMMA, POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
+import { COMMA, isShortest, POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
 import { ChangedNumbers, keptCode } from './changed-cells.ts';
 import { booleanData, type CellReader, floatData, integerData, textData } from './csv-data.ts';
 import type { CsvRows } from './csv-records.ts';
@@ -47,7 +47,12 @@ export function losesSpelling(rows: CsvRows, at: number, kind: CellKind, hasSemi
   if (kind !== 'float' && kind !== 'bool') return false;
   const { bytes, bounds, width, count } = rows;
   for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
-    const cell = bytes.toString('utf8', bounds[bound], bounds[bound + 1]);
+    const from = bounds[bound]!;
+    const to = bounds[bound + 1]!;
+    const mayBeGrouped = hasSemicolons && bytes[to - 4] === POINT;
+    if (kind === 'float' && !mayBeGrouped && isShortest(shortDecimal(bytes, from, to, POINT), bytes, from, to))
+      continue;
+    const cell = bytes.toString('utf8', from, to);
     if (cell === '') continue;
     if (String(parseCell(typeOfKind(kind), cell)) !== cell || (hasSemicolons && THOUSANDS.test(cell))) return true;
   }
@@ -60,6 +65,7 @@ export function meantByCells(rows: CsvRows, at: number, known: CellKind, separat
   if (kind !== 'float' || separator !== ';') return kind;
   const { bytes, bounds, width, count } = rows;
   for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    if (bytes[bounds[bound + 1]! - 4] !== POINT) continue;
     if (THOUSANDS.test(bytes.toString('utf8', bounds[bound], bounds[bound + 1]))) return 'text';
   }
   return kind;

@@ -20,6 +20,8 @@ const SHEET_LAYOUT: CsvLayout = { separator: ',', lineEnd: '\r', isSpaced: false
 const PLAIN_NAME = /^[\p{L}\d_]+( [\p{L}\d_]+)*$/u;
 /** The cells of a row that are held: the widest header, and the separator that it may end with. */
 const HELD_CELLS_MAX = COLUMNS_MAX + 1;
+/** After this many consecutive rows that are not plain, the rest of a piece is read row by row, since all may have quotes. */
+const PLAIN_MISSES_MAX = 8;
 
 export class CsvTable {
   /** A warning about a title or a row that may have been taken for the header. */
@@ -176,10 +178,9 @@ export class CsvTable {
     if (width === null) return false;
     const bytesMax = BATCH_BYTES_TARGET;
     const hasRoom = (): boolean => this.#count < this.#countMax && records.heldBytes < bytesMax;
-    // After a failed attempt, the rest of these bytes is read row by row, since the file may have quotes in every row.
-    let mayBePlain = true;
+    let misses = 0;
     while (hasRoom()) {
-      if (mayBePlain) mayBePlain = this.#holdPlain(records, width);
+      if (misses < PLAIN_MISSES_MAX) misses = this.#holdPlain(records, width) ? 0 : misses + 1;
       if (!hasRoom()) break;
       if (!records.next()) return false;
       if (records.spansLines) this.#noteLines(records, this.#count * width);
