@@ -6,12 +6,15 @@
  * become structs, down to SCHEMA_DEPTH_MAX levels. Types are inferred from the first rows, since batches are passed on
  * while the file arrives. A later key or a value of another type is a `LateTypeError`, after which `inferJson` finds
  * the types that fit the whole file.
+ *
+ * Once the columns are known, and if none is nested, rows are scanned into them without being parsed (flat-json.ts).
  */
 
 import { type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { orNull } from '../../base/failures/or-null.ts';
 import { COLUMNS_MAX } from '../../base/limits.ts';
+import { KIB } from '../../base/units.ts';
 import type { MissingKeyJson } from '../../protocol/api/datasets.ts';
 import { batchOf, dataOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { Value } from '../arrow/column-values.ts';
@@ -20,6 +23,7 @@ import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, jsonField, optionalField, quotedField, type Reading } from './as-written.ts';
 import { type ChangedCell, lateRoundedError, paddedCell, paddedError } from './changed-cells.ts';
 import { DecimalColumns } from './decimal-columns.ts';
+import { type FlatField, type FlatKind, scanFlatLines } from './flat-json.ts';
 import { peekLines, readElements } from './json-elements.ts';
 import { type IsNested, requireOutline, tooManyColumns } from './json-outline.ts';
 import {
@@ -74,6 +78,9 @@ const BATCH_CELLS_MAX = 2 ** 20;
  */
 const SEARCH_EVERY = 8;
 
+/** Most of a longer row is long strings, which a native search extracts faster than the scanner's loop copies them. */
+const DEFERRED_BYTES_MAX = 4 * KIB;
+
 const OPEN_OBJECT = 0x7b;
 /** More bytes than an error message shows of a row. */
 const EXCERPT_BYTES = 1_024;
@@ -85,6 +92,13 @@ interface JsonRow extends Row<JsonObject> {
   /** Long strings that were extracted before parsing. `row` and `text` have empty strings in their place. */
   readonly strings?: LongStrings | undefined;
 }
+
+/** The bytes of a row that may never need to be parsed. */
+interface DeferredRow extends Row<null> {
+  readonly source: Uint8Array;
+}
+
+type ReadRow = JsonRow | DeferredRow;
 
 /** Whether a column takes any string as it is, so that a long one need not be parsed with its row. */
 type TakesText = (name: string) => boolean;
@@ -119,18 +133,27 @@ export async function* readJsonLines(
   const keys = keyCountsFor(reading, types);
   let listsKeys = isReadOnce ? keys !== null : inferred?.listsKeys;
   let optional = inferred?.optional;
-  for await (const chunk of chunksOf(readRows(source, types, reading, takesText, emptyLines))) {
-    keys?.add(chunk);
+  const isDeferred = (): boolean => columns?.flat != null;
+  for await (const read of chunksOf(readRows(source, types, reading, { takesText, isDeferred }, emptyLines))) {
+    const scanned = scan(read, columns);
+    const chunk = scanned === null ? parsed(read, asWritten) : [];
+    if (scanned === null) keys?.add(chunk);
+    else keys?.addCounts(read.length, scanned);
     if (keys !== null && reading.marksValues === true && !isReadOnce && inferred?.optional === undefined) {
       optional ??= keys.optional();
       listsKeys ??= keys.ambiguous() !== undefined;
-      requireSameOptional(optional, keys.optional(), chunk);
-      if (!listsKeys && keys.ambiguous() !== undefined) throw lateKeyError(keys.ambiguous()!, chunk);
+      requireSameOptional(optional, keys.optional(), read);
+      if (!listsKeys && keys.ambiguous() !== undefined) throw lateKeyError(keys.ambiguous()!, read);
     }
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten, optional);
     if (!asWritten && rounded.length === 0) rounded = roundedCells(chunk, types, asked);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
     const hasAllKeys = isReadOnce && keys?.lacksKeys() === false;
+    if (scanned !== null) {
+      const data = scanned.map((column) => column.data);
+      const made = batchOf(columns.schema, data, read.length);
+      yield listsKeys === true ? withKeyLists(made, hasAllKeys ? null : parsed(read, false)) : made;
+    }
     for (let at = 0; at < chunk.length; at += rowsMax) {
       const rows = chunk.slice(at, at + rowsMax);
       const made = batch(columns, rows, reading);
@@ -144,6 +167,26 @@ export async function* readJsonLines(
   reading.onWarnings?.(asWritten && emptyLines.warning !== null ? [emptyLines.warning] : []);
 }
 
+/** Returns the columns of these rows, or null if they must be parsed. */
+function scan(rows: readonly ReadRow[], columns: Columns | null): ReturnType<typeof scanFlatLines> {
+  if (columns?.flat == null || rows.length * columns.count > BATCH_CELLS_MAX) return null;
+  const lines = rows.map((one) => (one.row === null ? one.source : lineOf(one)));
+  return lines.every((line) => line !== null) ? scanFlatLines(lines, columns.flat) : null;
+}
+
+/** Returns the bytes of a row that was parsed before the columns were known, or null for a long row. */
+function lineOf({ text, strings }: JsonRow): Uint8Array | null {
+  return strings === undefined && text.length <= DEFERRED_BYTES_MAX ? Buffer.from(text) : null;
+}
+
+/** @throws PolarisError BAD_DATA */
+function parsed(rows: readonly ReadRow[], asWritten: boolean): JsonRow[] {
+  return rows.map((one) => {
+    if (one.row !== null) return one;
+    return asWritten ? withSpellings(objectOf(one.source, one.line)) : objectOf(one.source, one.line);
+  });
+}
+
 /** Keys are not counted if empty lines become rows, since each would look like an object that lacks all keys. */
 function keyCountsFor({ asWritten, marksValues, emptyLines }: Reading, types: GivenTypes): KeyCounts | null {
   if ((asWritten !== true && marksValues !== true) || emptyLines === true) return null;
@@ -151,12 +194,12 @@ function keyCountsFor({ asWritten, marksValues, emptyLines }: Reading, types: Gi
 }
 
 /** @throws LateTypeError if the marks of the first rows do not fit the rows so far */
-function requireSameOptional(marked: ReadonlySet<string>, found: ReadonlySet<string>, rows: readonly JsonRow[]): void {
+function requireSameOptional(marked: ReadonlySet<string>, found: ReadonlySet<string>, rows: readonly ReadRow[]): void {
   const name = [...marked, ...found].find((one) => marked.has(one) !== found.has(one));
   if (name !== undefined) throw lateKeyError(name, rows);
 }
 
-function lateKeyError(name: string, rows: readonly JsonRow[]): LateTypeError {
+function lateKeyError(name: string, rows: readonly ReadRow[]): LateTypeError {
   const place = `After line ${rows[0]!.line - 1}, the key ${excerpt(name)}`;
   const detail = `${place} is missing or null, unlike in the first rows.`;
   return new LateTypeError(new PolarisError('BAD_DATA', detail));
@@ -170,7 +213,8 @@ export async function inferJson(
   const inference = new Inference(types);
   const keys = reading.marksValues === true ? keyCountsFor(reading, types) : null;
   const digits = reading.asWritten === true || reading.isAppend === true ? null : new DecimalColumns();
-  for await (const rows of readRows(source, types, reading, () => false)) {
+  for await (const read of readRows(source, types, reading, { takesText: () => false })) {
+    const rows = parsed(read, reading.asWritten === true);
     inference.add(rows);
     keys?.add(rows);
     if (digits !== null) for (const { row, text } of rows) addNumbers(digits, row, text);
@@ -196,7 +240,7 @@ function addNumbers(digits: DecimalColumns, row: JsonObject, text: string): void
 export async function missingKeys(source: ByteSource): Promise<readonly MissingKeyJson[]> {
   const keys = new KeyCounts();
   for await (const rows of readObjects(source, { takesText: () => true, isNested: () => false }, new EmptyLines())) {
-    keys.add(rows);
+    keys.add(parsed(rows, false));
     // Give up on too many columns. The reader rejects such a table and reports the line.
     if (keys.size > COLUMNS_MAX) return [];
   }
@@ -207,12 +251,12 @@ async function* readRows(
   source: ByteSource,
   types: GivenTypes,
   { asWritten = false, emptyLines: keepsEmpty = false, onLongLine }: Reading,
-  takesText: TakesText,
+  options: Pick<ObjectOptions, 'takesText' | 'isDeferred'>,
   emptyLines = new EmptyLines(),
-): AsyncGenerator<JsonRow[]> {
+): AsyncGenerator<ReadRow[]> {
   const isNested: IsNested = (name) => !asWritten && givenType(types, name) === undefined;
-  for await (const rows of readObjects(source, { takesText, isNested, onLongLine }, keepsEmpty ? null : emptyLines)) {
-    yield asWritten ? rows.map(withSpellings) : rows;
+  for await (const rows of readObjects(source, { ...options, isNested, onLongLine }, keepsEmpty ? null : emptyLines)) {
+    yield asWritten ? rows.map((one) => (one.row === null ? one : withSpellings(one))) : rows;
   }
 }
 
@@ -228,18 +272,22 @@ function withSpellings({ row, line, text, bytes, strings }: JsonRow): JsonRow {
 interface ObjectOptions extends Pick<Reading, 'onLongLine'> {
   readonly takesText: TakesText;
   readonly isNested: IsNested;
+  /** Whether the next rows are left unparsed, unless they are long. By default none is. */
+  readonly isDeferred?: () => boolean;
 }
 
 /** @param leftOut counts the empty lines. With null, each of them is an object without keys. */
 async function* readObjects(
   source: ByteSource,
-  { takesText, isNested, onLongLine }: ObjectOptions,
+  { takesText, isNested, isDeferred, onLongLine }: ObjectOptions,
   leftOut: EmptyLines | null,
-): AsyncGenerator<JsonRow[]> {
+): AsyncGenerator<ReadRow[]> {
   const { hasObjectPerLine, source: all } = await peekLines(withoutByteOrderMark(source));
   let hasLongStrings = true;
   let rowCount = 0;
-  const rowOf = (bytes: Uint8Array, line: number): JsonRow => {
+  const rowOf = (bytes: Uint8Array, line: number): ReadRow => {
+    if (bytes.length <= DEFERRED_BYTES_MAX && isDeferred?.() === true)
+      return { row: null, line, source: bytes, bytes: decodedLength(bytes) };
     if (bytes.length > LONG_LINE_BYTES) checkLongRow(bytes, line, isNested);
     const isSearched = bytes.length > LONG_STRING_BYTES && (hasLongStrings || rowCount++ % SEARCH_EVERY === 0);
     const split = isSearched ? splitObjectOf(bytes, line, takesText) : null;
@@ -252,9 +300,12 @@ async function* readObjects(
     return;
   }
   for await (const { first, lines } of readLines(all, onLongLine)) {
-    const rows: JsonRow[] = [];
-    for (const [at, bytes] of lines.entries()) {
-      const isEmpty = isBlank(bytes);
+    const rows: ReadRow[] = [];
+    // A deferred row would keep all empty lines of its piece in memory, so it gets a copy of its bytes.
+    const hasEmpty = lines.some(isBlank);
+    for (let at = 0; at < lines.length; at++) {
+      const bytes = hasEmpty ? new Uint8Array(lines[at]!) : lines[at]!;
+      const isEmpty = hasEmpty && isBlank(bytes);
       if (isEmpty) leftOut?.noteEmpty();
       else leftOut?.noteRow();
       if (!isEmpty || leftOut === null) rows.push(rowOf(isEmpty ? Buffer.from('{}') : bytes, first + at));
@@ -271,7 +322,7 @@ function checkLongRow(bytes: Uint8Array, line: number, isNested: IsNested): void
 }
 
 function isBlank(bytes: Uint8Array): boolean {
-  return bytes.every((byte) => byte <= 0x20);
+  return bytes[0] !== OPEN_OBJECT && bytes.every((byte) => byte <= 0x20);
 }
 
 /**
@@ -318,6 +369,8 @@ interface Columns {
   readonly shapes: JsonShapes;
   /** The number of columns, including nested ones. */
   readonly count: number;
+  /** Null unless the scanner can fill all columns. */
+  readonly flat: readonly FlatField[] | null;
 }
 
 /** What is known of each column from the rows so far. */
@@ -387,7 +440,39 @@ function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean, op
   const count = [...names].reduce((sum, name) => sum + countOf(shapes.get(name) ?? UNKNOWN), 0);
   const isText = (name: string, at: number): boolean =>
     given[at] === undefined ? shapes.get(name)?.kind === 'text' : given[at] === 'utf8';
-  return { schema, given, names, texts: new Set([...names].filter(isText)), shapes, count };
+  const flat = fields.flatMap(({ name, type }, at) => {
+    const kind = flatKindOf(given[at] ?? (shapes.get(name) ?? UNKNOWN).kind, asWritten);
+    return kind === null ? [] : { name, type, kind };
+  });
+  const texts = new Set([...names].filter(isText));
+  return { schema, given, names, texts, shapes, count, flat: flat.length === fields.length ? flat : null };
+}
+
+/** @param kind the type that the user has given, or else the kind of the column's shape */
+function flatKindOf(kind: CellType | ColumnShape['kind'], asWritten: boolean): FlatKind | null {
+  switch (kind) {
+    case 'int64':
+    case 'int':
+    case 'wide-int':
+      return 'int';
+    case 'float64':
+      return 'float';
+    case 'float':
+      return asWritten ? 'written-float' : 'float';
+    case 'utf8':
+    case 'unknown':
+    case 'text':
+    case 'int-text':
+    case 'uint-text':
+    case 'float-text':
+      return 'text';
+    case 'bool':
+      return 'bool';
+    case 'spelled':
+      return asWritten ? 'spelled' : null;
+    default:
+      return null;
+  }
 }
 
 /** Adds line, column and a solution to errors about a value. */

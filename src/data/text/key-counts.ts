@@ -32,6 +32,17 @@ export class KeyCounts {
     for (const { row } of rows) this.#addObject(row, 0);
   }
 
+  /** Adds objects without nested values, whose keys are already counted. */
+  addCounts(count: number, keys: readonly { name: string; rows: number; hasNull: boolean }[]): void {
+    this.#rows += count;
+    for (const { name, rows, hasNull } of keys) {
+      const key = this.#keys.get(name) ?? { rows: 0, hasNull: false };
+      key.rows += rows;
+      key.hasNull ||= hasNull;
+      if (key.rows > 0) this.#keys.set(name, key);
+    }
+  }
+
   #addObject(object: JsonObject, depth: number): void {
     this.#rows += 1;
     for (const name of keysOf(object)) {

@@ -74,8 +74,9 @@ function hasDepth(json: Json, levels: number): boolean {
  * @throws SyntaxError
  */
 export function spellingsOf(row: JsonObject, text: string): Spellings {
-  // Most rows are written as `JSON.stringify` writes them. The search below parses a nested row twice more.
-  if (Object.values(row).some(isNested) && hasDepth(row, JSON_DEPTH_MAX) && JSON.stringify(row) === text)
+  // Most rows are written as `JSON.stringify` writes them. The search below parses a row with a fraction again, and a nested one twice.
+  const isCostly = (json: Json): boolean => isNested(json) || (typeof json === 'number' && !Number.isInteger(json));
+  if (Object.values(row).some(isCostly) && hasDepth(row, JSON_DEPTH_MAX) && JSON.stringify(row) === text)
     return NO_SPELLINGS;
   const written = parseSpellings(text) as JsonObject | null;
   let spellings: Map<string, string> | null = null;
