@@ -4,6 +4,7 @@
  */
 import { type Data, RecordBatch, StructRow, Table, Vector } from 'apache-arrow';
 import { instance as getVisitor } from 'apache-arrow/visitor/get';
+import { withFastGet } from '../../data/arrow/vector-getter.ts';
 import { checkAssignments } from './assignments.ts';
 import { addIndexes, addRowIndexes } from './indexes.ts';
 
@@ -35,6 +36,11 @@ function prepareOwnClasses(): void {
   addIndexes(Vector.prototype);
   addRowIndexes(RecordBatch.prototype);
   addRowIndexes(Table.prototype);
+  const { getChildAt } = RecordBatch.prototype;
+  RecordBatch.prototype.getChildAt = function (this: RecordBatch, index: number) {
+    const vector = getChildAt.call(this, index);
+    return vector && withFastGet(vector);
+  };
   checkAssignments();
   for (const name of ['constructor', 'valueOf', 'toString', 'hasOwnProperty', 'toArray']) uncoverField(name);
 }
