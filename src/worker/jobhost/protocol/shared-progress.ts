@@ -52,6 +52,10 @@ export class SharedProgress {
   /** Local copies of `begun` and of the end last read, since reading a shared word takes as long as a no-op point. */
   #ownBegun: Point;
   #endSeen: Point;
+  /** The words that `begin` last wrote and read. Converting between numbers and bigints takes longer than both. */
+  #ownBegunWord: bigint;
+  #endWord = 0n;
+  #endOfWord = 0;
   /** No split takes the points below this one. Only the thread's side knows it. */
   #reserved = Number.NEGATIVE_INFINITY;
   /** Wall clock in ms when the deadline was last found to be ahead. */
@@ -63,6 +67,7 @@ export class SharedProgress {
     this.#words = new BigInt64Array(buffer, at, WORDS);
     this.#flags = new Int32Array(buffer, at + WORDS * BigInt64Array.BYTES_PER_ELEMENT, FLAGS);
     this.#ownBegun = this.begun;
+    this.#ownBegunWord = BigInt(this.#ownBegun);
     this.#endSeen = this.end;
   }
 
@@ -116,22 +121,29 @@ export class SharedProgress {
    * never read as begun.
    */
   begin(begun: Point): boolean {
-    if (!this.#want(begun)) return false;
-    this.#store(BEGUN, begun);
+    const word = begun === this.#ownBegun + 1 ? this.#ownBegunWord + 1n : BigInt(begun);
+    if (!this.#want(begun, word)) return false;
+    Atomics.store(this.#words, BEGUN, word);
     this.#ownBegun = begun;
+    this.#ownBegunWord = word;
     return true;
   }
 
   /** Keeps the points below `end` in the task, without beginning them. Returns false like `begin`. */
   reserve(end: Point): boolean {
-    if (!this.#want(end)) return false;
+    if (!this.#want(end, BigInt(end))) return false;
     this.#reserved = Math.max(this.#reserved, end);
     return true;
   }
 
-  #want(end: Point): boolean {
-    this.#store(WANTED, Math.max(end, this.#reserved));
-    this.#endSeen = this.end;
+  /** @param word `end` as a bigint */
+  #want(end: Point, word: bigint): boolean {
+    if (end >= this.#reserved) Atomics.store(this.#words, WANTED, word);
+    else this.#store(WANTED, this.#reserved);
+    const endWord = Atomics.load(this.#words, END);
+    if (endWord !== this.#endWord) this.#endOfWord = Number(endWord);
+    this.#endWord = endWord;
+    this.#endSeen = Math.max(this.#endOfWord, this.#reserved);
     return end <= this.#endSeen;
   }
 
