@@ -22,6 +22,13 @@ import type { TaskState } from './task-state.ts';
 const CALL_BYTES_MAX = 8 * OUTPUT_SEAL_BYTES;
 /** A batch that waits for a service is worth this many rows, however long it takes. */
 const BATCH_ROWS_MIN = 100;
+/**
+ * Reading the clock would take a tenth of a quick point. So after many of them it is read only for some, and a loop
+ * whose points become slow may end that many points late. The interval is a power of two.
+ */
+const QUICK_POINTS_PER_READING = 8;
+const QUICK_POINTS_MIN = 1_000;
+const QUICK_POINT_MS = 0.01;
 
 export class CallBounds {
   readonly stopwatch: Stopwatch;
@@ -122,8 +129,8 @@ export class CallBounds {
     // One more piece shows whether the code reads the epoch for each.
     if (this.#epochPieceEnd === cursor.begun && !this.#sizer.fencesPieces) return false;
     const bytes = data?.heldBytes ?? 0;
-    this.stopwatch.read();
     const points = cursor.begun - cursor.acknowledged;
+    if (end > cursor.begun + 1 || !this.#skipsReading(points)) this.stopwatch.read();
     return bytes >= CALL_BYTES_MAX || this.#sizer.isDue(points, this.stopwatch, bytes >= OUTPUT_SEAL_BYTES);
   }
 
@@ -138,6 +145,12 @@ export class CallBounds {
       this.#sizer.finished(points, { setUpMs, loopMs: 0, waits: false, tailMs: loopMs + tailMs, tailWaits: waits });
     else this.#sizer.finished(points, { ...call, waits: waits && !isExact });
     if (waits && !isExact) options.waits?.setUp(options.order, setUpMs + tailMs, loopMs, performance.now());
+  }
+
+  #skipsReading(points: number): boolean {
+    const { loopMs, waits } = this.stopwatch;
+    const isQuick = points > QUICK_POINTS_MIN && loopMs < points * QUICK_POINT_MS && !waits;
+    return isQuick && (points & (QUICK_POINTS_PER_READING - 1)) !== 0;
   }
 
   #plannedEnd(): Point {
