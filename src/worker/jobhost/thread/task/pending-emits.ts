@@ -10,6 +10,9 @@ import type { EmittedPoints, TaskData } from '../data/task-data.ts';
 import type { Stopwatch } from './call-stopwatch.ts';
 import type { TaskState } from './task-state.ts';
 
+/** Most emits end at once, and share this promise. */
+const EMITTED = Promise.resolve();
+
 export class PendingEmits {
   readonly #task: TaskState;
   readonly #stopwatch: Stopwatch;
@@ -42,7 +45,7 @@ export class PendingEmits {
       return Promise.reject(thrown);
     }
     this.#failure = null;
-    return Promise.resolve();
+    return EMITTED;
   }
 
   /** Waits for pending emits. @throws the error of an emit that was not awaited */
