@@ -149,15 +149,15 @@ export async function* readJsonLines(
     if (!asWritten && rounded.length === 0) rounded = roundedCells(chunk, types, asked);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
     const hasAllKeys = isReadOnce && keys?.lacksKeys() === false;
-    if (scanned !== null) {
-      const data = scanned.map((column) => column.data);
-      const made = batchOf(columns.schema, data, read.length);
-      yield listsKeys === true ? withKeyLists(made, hasAllKeys ? null : parsed(read, false)) : made;
-    }
     for (let at = 0; at < chunk.length; at += rowsMax) {
       const rows = chunk.slice(at, at + rowsMax);
       const made = batch(columns, rows, reading);
       yield listsKeys === true ? withKeyLists(made, hasAllKeys ? null : rows) : made;
+    }
+    if (scanned !== null) {
+      const data = scanned.map((column) => column.data);
+      const made = batchOf(columns.schema, data, read.length);
+      yield listsKeys === true ? withKeyLists(made, hasAllKeys ? null : parsed(read, false)) : made;
     }
   }
   if (keys !== null && asWritten) reading.onMissingKeys?.(keys.missing());
