@@ -10,6 +10,7 @@ import type { ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { withoutSecrets } from '../../../base/secrets/variables.ts';
 import type { HostOrder } from '../protocol/host-messages.ts';
+import { threadHeapFlags, withPinnedOptions } from '../protocol/node-options.ts';
 import { MARK_VARIABLE } from '../protocol/started-processes.ts';
 import { forkDetached } from '../protocol/supervised-child.ts';
 
@@ -19,8 +20,9 @@ export interface ForkedHost {
 }
 
 /** Starts a job host. Until it gets its setup, it runs no job code, and exits when its channel closes. */
-export function forkHost(entry: string, args: readonly string[], execArgv: string[] = []): ForkedHost {
+export function forkHost(entry: string, args: readonly string[], flags: string[] = []): ForkedHost {
   const mark = randomUUID();
+  const execArgv = [...flags, ...threadHeapFlags()];
   const child = forkDetached(entry, args, { execArgv, env: { ...inheritedVariables(), [MARK_VARIABLE]: mark } });
   // Ignore the error of a spare process: it will not be used, and its replacement reports the error.
   child.on('error', () => {});
@@ -30,7 +32,7 @@ export function forkHost(entry: string, args: readonly string[], execArgv: strin
 export function inheritedVariables(): NodeJS.ProcessEnv {
   // Drop TRACEPARENT, since the trace in which the node was started does not belong to any job.
   const { TRACEPARENT: _trace, [MARK_VARIABLE]: _mark, ...inherited } = withoutSecrets(process.env);
-  return inherited;
+  return withPinnedOptions(inherited);
 }
 
 class KeptHost {

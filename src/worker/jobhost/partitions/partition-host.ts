@@ -19,6 +19,7 @@ import type { JobLine } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput } from '../protocol/log-lines.ts';
 import { type Exceeded, memoryAdvice, reportsFullHeap } from '../protocol/memory-errors.ts';
+import { withPinnedOptions } from '../protocol/node-options.ts';
 import { residentMb } from '../protocol/processes.ts';
 import { forkDetached, SupervisedChild } from '../protocol/supervised-child.ts';
 import { PARTITION_HOST_REPORT, type PartitionHostOrder, type PartitionHostReport } from './partition-host-messages.ts';
@@ -76,7 +77,7 @@ export class PartitionHost {
     this.#heapMb = job.memoryMb ?? defaultHeapMb;
     const child = forkDetached(bundledEntry('partition'), [], {
       execArgv: [`--max-old-space-size=${this.#heapMb}`],
-      env: withoutSecrets(process.env),
+      env: withPinnedOptions(withoutSecrets(process.env)),
     });
     this.#child = new SupervisedChild(child, {
       recordsDir,

@@ -25,6 +25,8 @@ const USABLE_SHARE = 3 / 4;
 export interface HostMemory {
   /** The heap of each thread; null for the default. */
   readonly memoryMb: number | null;
+  /** A heap flag in NODE_OPTIONS may raise the default, which is THREAD_HEAP_MB. */
+  readonly defaultHeapMb?: number;
   readonly slots: number;
   /** The result of `usableMb` on this machine. */
   readonly usableMb: number;
@@ -43,8 +45,8 @@ export interface HostPeak {
  * Returns the limit for the resident memory of a job host: a full heap for each slot and for the Master. The machine
  * caps only the default. Each task may also hold the broadcast tables, and as much garbage from reading them.
  */
-export function hostLimitMb({ memoryMb, slots, usableMb }: HostMemory, peak: HostPeak): number {
-  const heapMb = memoryMb ?? THREAD_HEAP_MB;
+export function hostLimitMb({ memoryMb, defaultHeapMb, slots, usableMb }: HostMemory, peak: HostPeak): number {
+  const heapMb = memoryMb ?? defaultHeapMb ?? THREAD_HEAP_MB;
   const wantedMb = HOST_BASE_MB + slots * heapMb + (peak.hasMaster ? heapMb + MASTER_BUFFERS_MB : 0);
   const limitMb = memoryMb === null ? Math.max(HOST_MEMORY_MB, Math.min(wantedMb, usableMb)) : wantedMb;
   return Math.max(limitMb, peak.tasks * THREAD_RESIDENT_MB) + peak.tasks * Math.round((2 * peak.tableBytes) / MIB);

@@ -16,6 +16,7 @@ import { bundledEntry, FUNCTION_ENTRY, SPARE_THREADS_MAX } from '../../protocol/
 import type { HostSettings } from '../../protocol/host-messages.ts';
 import type { HostModule } from '../../protocol/host-module.ts';
 import { machineMb, usableMb } from '../../protocol/memory-limits.ts';
+import { heapFlagMb } from '../../protocol/node-options.ts';
 import { setUpMsOf } from '../../protocol/set-up.ts';
 import type { CodeCacheOptions } from '../code-cache.ts';
 import { type HostedJob, type HostListener, HostProcess } from '../host/host-process.ts';
@@ -62,6 +63,7 @@ export class HostLauncher {
     // On a local node, the user's code is the only job, so it may use as much memory as it could in a plain loop.
     const isUnlimited = localCwd !== undefined && (type.code !== undefined || type.info.isBundled !== true);
     const memoryMb = order.memoryMb ?? (isUnlimited ? machineMb() : null);
+    const heapMb = order.memoryMb ?? flagMbOf(type) ?? memoryMb ?? THREAD_HEAP_MB;
     const host = new HostProcess({
       ...listener,
       entry: hostEntry,
@@ -81,8 +83,8 @@ export class HostLauncher {
         spoolDir: this.#resources.spoolDir,
         deadline,
         tasksAtOnce: Math.min(slots, maxConcurrency ?? slots, parallel ?? slots),
-        heapMb: memoryMb ?? THREAD_HEAP_MB,
-        memory: { memoryMb, slots, usableMb: usableMb() },
+        heapMb,
+        memory: { memoryMb, defaultHeapMb: Math.max(heapMb, THREAD_HEAP_MB), slots, usableMb: usableMb() },
       },
       lines: new JobLines(type.info.name, this.#options),
     });
@@ -92,7 +94,7 @@ export class HostLauncher {
 
   /** Starts a spare host for a job that calls a function. */
   expectFunction(): void {
-    this.#spare.start(Array(SPARE_THREADS_MAX).fill({ entry: FUNCTION_ENTRY, heapMb: machineMb() }));
+    this.#spare.start(Array(SPARE_THREADS_MAX).fill({ entry: FUNCTION_ENTRY, heapMb: heapFlagMb() ?? machineMb() }));
   }
 
   /** Starts ahead what another job like that of this host would need. A local run has no other job. */
@@ -104,13 +106,18 @@ export class HostLauncher {
     if (!takesSpareHost(type)) return;
     // One thread, since the host itself takes as much memory as two.
     const entry = isFunction(type.code) ? FUNCTION_ENTRY : bundledEntry('task');
-    this.#spare.start([{ entry, heapMb: THREAD_HEAP_MB }], idleMs);
+    this.#spare.start([{ entry, heapMb: flagMbOf(type) ?? THREAD_HEAP_MB }], idleMs);
   }
 
   /** Keeps the spare host for the next node of this process, or kills it. */
   stop(): void {
     keptHost.put(this.#spare.take());
   }
+}
+
+/** A heap flag in NODE_OPTIONS replaces the default of `memoryMb`, except where that also limits Python. */
+function flagMbOf({ code }: HostedType): number | null {
+  return code?.kind === 'python' || code?.kind === 'files' ? null : heapFlagMb();
 }
 
 /** Programs and backfills need a host with other flags or another priority, or gain little. */
