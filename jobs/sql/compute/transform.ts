@@ -16,6 +16,7 @@ import { CUT_OFF, type Outcome, outcomeOf } from '../../../src/jobtype/calls/out
 import { pythonEntry } from '../../../src/jobtype/code/manifest.ts';
 import { SetUpError } from '../../../src/worker/jobhost/protocol/set-up.ts';
 import { placeIn } from '../../../src/worker/jobhost/protocol/source-lines.ts';
+import { threadZone } from '../../../src/worker/jobhost/protocol/time-zone.ts';
 import type { UnpackedCode } from '../../../src/worker/jobhost/protocol/unpacked-code.ts';
 import { ANSWERED, type CodeCall, callsOf } from './code-calls.ts';
 import type { Column } from './columns.ts';
@@ -46,6 +47,7 @@ async function importFunction({ directory, manifest }: UnpackedCode): Promise<Jo
   const module = join(directory, manifest.entry);
   process.setSourceMapsEnabled(true);
   const exported: { readonly default?: unknown } = await import(pathToFileURL(module).href);
+  threadZone.watch();
   if (typeof exported.default !== 'function') throw new Error('its default export is not a function');
   return exported.default as JobFunction<unknown>;
 }
@@ -125,6 +127,8 @@ async function callFunction(
         outcomes.push(CUT_OFF);
       },
     });
+    // The answers are committed to the database before their points are acknowledged.
+    threadZone.check();
   } catch (thrown) {
     outcomes.push(outcomeOf(notLoaded(task, thrown), 'none'));
   }

@@ -94,7 +94,8 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
 }
 
 function otherArchiveOf({ code }: Submission, paths: CodePaths | null, isInPlace: boolean): Pick<Work, 'otherArchive'> {
-  if (paths === null || code?.manifest.kind !== 'function' || paths.folder !== undefined) return {};
+  const isJavaScript = code?.manifest.kind === 'function' || code?.manifest.kind === 'type';
+  if (paths === null || !isJavaScript || paths.folder !== undefined) return {};
   let archived: Promise<Archive | undefined> | undefined;
   return { otherArchive: () => (archived ??= archiveOf({ ...paths, isInPlace: !isInPlace }).catch(() => undefined)) };
 }

@@ -5,6 +5,7 @@ import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { hasCode } from '../../base/failures/expected-errors.ts';
 import { statsAt } from '../../base/system/file-version.ts';
 import { type Archive, writeArchive } from '../../jobtype/code/archive.ts';
 import { fingerprintOf, type SyntaxDigests } from '../../jobtype/code/fingerprint.ts';
@@ -167,7 +168,7 @@ async function scriptFunction(
   const entry = { path: realpathSync(path), name };
   const label = labelOf(name === undefined ? basename(path) : `${basename(path)}:${name}`);
   if (options.isInPlace === true && folder === null) {
-    const bundled = await bundleInPlace(entry, realpathSync(dirname(path)));
+    const bundled = await bundleInPlace(entry, 'function', realpathSync(dirname(path)));
     return { manifest: { kind: 'function', entry: IN_PLACE_ENTRY, label }, ...bundled, credentials: [] };
   }
   const list = listOf(entry.path, folder, dirname(entry.path), options);
@@ -206,6 +207,9 @@ async function jobType(path: string, folder: string | null, options: ArchiveOpti
   const entries = TYPE_ENTRIES.map((name) => join(own, name)).filter((one) => existsSync(one));
   const entry = entries.find((one) => list.rules.reasonThroughLinks(one) === null) ?? entries[0];
   if (entry === undefined) throw badCode(`${path} is not a job type: it has no index.ts and no index.js`);
+  const label = labelOf(basename(path));
+  const inPlace = options.isInPlace === true && folder === null ? await typeInPlace(entry, label, options) : null;
+  if (inPlace !== null) return inPlace;
   // Outward links can be skipped, since the bundler follows those that the code imports through.
   list.addFolder(folder ?? own, { entersPackages: false, outerLinks: folder === null ? 'skipped' : 'refused' });
   const [{ files, syntax, ...place }, { describeFiles }] = await Promise.all([
@@ -213,14 +217,27 @@ async function jobType(path: string, folder: string | null, options: ArchiveOpti
     import('./type-description.ts'),
   ]);
   const fields = { ...place, ...folderFields(folder, list, place.cwd) };
-  const { description, warnings } = await describeFiles(files, fields, entry);
+  const hasDotenv = [own, options.cwd ?? '.'].some((one) => existsSync(join(one, '.env')));
+  const { description, warnings } = await describeFiles(files, fields, entry).catch((thrown: unknown) => {
+    throw hasDotenv && hasCode(thrown, 'BAD_CODE') ? badCode(`${thrown.detail}. ${NO_DOTENV}`, thrown) : thrown;
+  });
   return {
-    manifest: { kind: 'type', entry: BUNDLE, label: labelOf(basename(path)), description, ...fields },
+    manifest: { kind: 'type', entry: BUNDLE, label, description, ...fields },
     files,
     syntax,
     credentials: list.credentials,
-    warnings: [own, options.cwd ?? '.'].some((one) => existsSync(join(one, '.env')))
-      ? [...warnings, NO_DOTENV]
-      : warnings,
+    warnings: hasDotenv ? [...warnings, NO_DOTENV] : warnings,
   };
+}
+
+/** Returns null for a type of the kind `program`, whose command runs in the copy of its folder. */
+async function typeInPlace(entry: string, label: string, { cwd }: ArchiveOptions): Promise<ParsedCode | null> {
+  const [bundled, { describeInPlace }] = await Promise.all([
+    bundleInPlace({ path: realpathSync(entry) }, 'type', dirname(entry)),
+    import('./type-description.ts'),
+  ]);
+  const { description, warnings } = await describeInPlace(bundled.files, entry, cwd);
+  if (description.kind === 'program') return null;
+  const manifest = { kind: 'type', entry: IN_PLACE_ENTRY, label, description } as const;
+  return { manifest, ...bundled, warnings, credentials: [] };
 }

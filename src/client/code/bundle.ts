@@ -68,9 +68,7 @@ export async function bundleFiles(entry: FunctionEntry, kind: 'function' | 'type
   const { root } = list.rules;
   const packages = new Packages();
   const plugin = new BundlePlugin(list.rules, packages);
-  const built = await (kind === 'function'
-    ? buildFunction(entry, { absWorkingDir: root }, plugin.plugin)
-    : compileType(entry.path, { ...SENT, absWorkingDir: root, plugins: [plugin.plugin] }));
+  const built = await (kind === 'function' ? buildFunction : buildType)(entry, { absWorkingDir: root }, plugin.plugin);
   for (const [module, source] of plugin.placed) addNamedFiles(module, source, list, plugin);
   const inputs = Object.keys(built.metafile.inputs).map((path) => resolve(root, path));
   const isOwn = (path: string): boolean => packages.of(path) === null;
@@ -111,6 +109,15 @@ export async function buildFunction(
   if (!exported.includes(name) && built.metafile.inputs[own]?.format !== 'cjs')
     throw badCode(`${own} has no export ${name}; it exports ${exported.join(', ') || 'nothing'}`);
   return compileSource(`export { ${name} as default } from ${JSON.stringify(`./${own}`)};`, options);
+}
+
+/** @throws PolarisError BAD_CODE with file and line */
+export function buildType(
+  { path }: FunctionEntry,
+  where: Pick<CompileOptions, 'absWorkingDir' | 'conditions'>,
+  plugin: Plugin,
+): Promise<Built> {
+  return compileType(path, { ...SENT, ...where, plugins: [plugin] });
 }
 
 function checkDefaultExport(entry: string, name: string, exported: readonly string[]): void {

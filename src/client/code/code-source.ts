@@ -44,7 +44,7 @@ export interface ArchiveOptions {
   readonly command?: string | readonly string[] | undefined;
   /** True if the entry is the `transform` of an `sql` job rather than a job type. */
   readonly isTransform?: boolean | undefined;
-  /** A JavaScript function without a folder is archived for a local run (jobtype/code/in-place.ts). */
+  /** A JavaScript function or job type without a folder is archived for a local run (jobtype/code/in-place.ts). */
   readonly isInPlace?: boolean | undefined;
   /** Excludes additional files and folders by real path, unless the code refers to them. */
   readonly leavesOut?: ((path: string) => boolean) | undefined;

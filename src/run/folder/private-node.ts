@@ -32,6 +32,7 @@ import type { CutOff } from '../model/backend.ts';
 import type { RunHost } from '../model/host.ts';
 import { GuardedLog } from './guarded-log.ts';
 import { LogFile } from './log-file.ts';
+import { followMovedCode } from './moved-code.ts';
 import type { Ownership } from './ownership.ts';
 import { type Holder, type RunFolder, thisProcess, unusable } from './run-folder.ts';
 import { dropWrittenSources, lastLogWriteMs } from './written-sources.ts';
@@ -117,6 +118,7 @@ async function startOwned(host: RunHost, options: PrivateNodeOptions, ownership:
     checkOwnership();
     ownership.onLost = checkOwnership;
     dropOutdatedRecords(options, lastWriteMs);
+    followMovedCode(config.dataDir);
     started = await startNode(config, withOwnershipCheck(dir, guarded, checkOwnership), {
       log,
       fatal,

@@ -12,7 +12,7 @@ export interface CodePaths {
   /** A function, or the folder of a job type. */
   readonly entry?: string;
   readonly folder?: string;
-  /** A JavaScript function without a folder runs in place. This has no effect on other code. */
+  /** A JavaScript function or job type without a folder runs in place. This has no effect on other code. */
   readonly isInPlace?: boolean;
 }
 

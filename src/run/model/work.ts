@@ -18,8 +18,8 @@ export interface Command {
   /** Null without code. */
   readonly codePaths: CodePaths | null;
   /**
-   * Returns the code in the form that the request does not use, unless that fails. A local JavaScript function is
-   * archived either to run in place, or to be sent, as with `--on`. A job with either form has the code of the command.
+   * Returns the code in the form that the request does not use, unless that fails. Local JavaScript is archived
+   * either to run in place, or to be sent, as with `--on`. A job with either form has the code of the command.
    */
   readonly otherArchive?: (() => Promise<CodeIdentity | undefined>) | undefined;
   /**

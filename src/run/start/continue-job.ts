@@ -71,11 +71,12 @@ export async function continueJob(invocation: Invocation, job: RunJob): Promise<
 }
 
 /**
- * Whether the job gets the command's code. A job that began with a sent function keeps it, so that its rows see the
+ * Whether the job gets the command's code. A job that has done rows with sent code keeps it, so that all rows see the
  * same files. But `--on` needs code that can be sent.
  */
 export function takesCode({ request, machines }: Work, { json, changes }: RunJob): boolean {
-  return changes.some(({ kind }) => kind === 'code') || (machines !== undefined && hasOtherCode(json, request.code));
+  const mayChangeForm = machines !== undefined || json.progress.done === 0;
+  return changes.some(({ kind }) => kind === 'code') || (mayChangeForm && hasOtherCode(json, request.code));
 }
 
 /** The job goes on even if it must keep some of its settings. A notice names them. */

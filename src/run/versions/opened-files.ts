@@ -7,7 +7,7 @@
 import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { orNull } from '../../base/failures/or-null.ts';
-import { hasSameSizeAndTime, stampAt } from '../../base/system/file-version.ts';
+import { hasSameSizeAndTime, stampAt, statsAt } from '../../base/system/file-version.ts';
 import { MIB } from '../../base/units.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { pointsOf } from '../../protocol/api/message-text.ts';
@@ -65,10 +65,11 @@ export function watchOpenedFiles(
     path !== undefined && existsSync(path)
       ? [resolve(path), orNull(() => realpathSync.native(path)) ?? resolve(path)]
       : [];
+  const own = statsAt(code.entry)?.isDirectory() === true ? code.entry : dirname(code.entry);
   const watch: Watch = {
     base,
-    entryFolder: realpathSync.native(dirname(code.entry)),
-    folders: [...new Set([base, ...[dirname(code.entry), code.folder].flatMap(spellings)]), ...(more?.folders ?? [])],
+    entryFolder: realpathSync.native(own),
+    folders: [...new Set([base, ...[own, code.folder].flatMap(spellings)]), ...(more?.folders ?? [])],
     ignored: [...new Set([folder.runsDir, input].flatMap(spellings)), ...(more?.ignored ?? [])],
   };
   usable(directory, () => {

@@ -60,14 +60,6 @@ describe('the exit handlers of a thread', () => {
   });
 });
 
-it('code that sets another time zone gets a warning with the remedy', async () => {
-  const bench = await openBench({ commit: true, slots: 1 });
-  for (const zone of ['Etc/UTC', 'Asia/Tokyo'])
-    await bench.ending(bench.run('buffers', { job: zone, metadata: { zone } }));
-  await bench.line(/sets TZ to Asia\/Tokyo.*environment of the nodes/);
-  expect(bench.lines().join()).not.toContain('Etc/UTC');
-});
-
 it('a module that sent code lacks is named with the remedy', async () => {
   const { bench, code } = await sent("export class Any { async work() { await import('./driver.js'); } }");
   const { error } = await bench.ending(bench.run('./x', { code }));

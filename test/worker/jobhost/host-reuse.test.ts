@@ -28,6 +28,20 @@ describe('the next job of the same type runs in the host of the last one', { tag
     expect(bench.lines()).toEqual(['a {}', 'b {}', 'c {}']);
   });
 
+  it('and finds no time zone that it set', async () => {
+    const bench = await openBench({ commit: true, slots: 1 });
+    for (const job of ['a', 'b']) {
+      // The first thread of a job only finds out which zone the code wants.
+      const first = await bench.ending(bench.run('zoned', { job }));
+      expect(first).toMatchObject({ ending: 'release', error: '', cursor: 0, begun: 0 });
+      await runJobs(bench, 'zoned', [job]);
+    }
+    const found = ['found UTC', 'found Asia/Tokyo'];
+    expect(bench.lines('stdout')).toEqual([...found, ...found]);
+    expect(new Set(bench.lines())).toEqual(new Set(['offset -540']));
+    expect(bench.hostStarts()).toHaveLength(1);
+  });
+
   it('and finds no timer that it left', async () => {
     const bench = await openBench({ commit: true });
     await runJobs(bench, 'keeps', ['a'], { leaves: true });

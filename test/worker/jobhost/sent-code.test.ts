@@ -104,6 +104,12 @@ test.each([
     'uncaught error in job code: index.ts:1: db',
     'lasting',
   ],
+  [
+    'misses its .env',
+    'import { existsSync } from "node:fs"; if (!existsSync(".env")) throw new Error("no key");',
+    'index.ts:1: no key. The file .env is not sent with code: set its variables in the environment of the nodes',
+    'lasting',
+  ],
   ['ends its thread', 'process.exit(3);', 'job code ended its thread: process.exit(3)', 'lasting'],
   ['kills its host', 'process.kill(process.pid, "SIGKILL");', 'job host was killed by SIGKILL', 'transient'],
 ])('a module that %s at its import releases the task untouched', async (_, source, error, setUp) => {

@@ -42,6 +42,8 @@ const RECENT_WRITES = 10_000;
 const RECENT_COMMANDS = 256;
 /** These folders have installed packages or the state of tools. */
 const OF_TOOLS = /\/(?:node_modules|site-packages|dist-packages|__pycache__|\.git|\.polaris)\//;
+/** A computed import may load such a file from anywhere. */
+const MODULE_FILE = /\.[cm]?[jt]s$/;
 const PYTHON_VARIABLE = '_POLARIS_WATCH';
 
 /**
@@ -49,12 +51,14 @@ const PYTHON_VARIABLE = '_POLARIS_WATCH';
  * cluster.
  *
  * @param moreFolders folders to watch in addition to those of the command
+ * @param scope returns the only files and folders that count if they are first read now, besides modules; null for all
  * @throws errors of the disk
  */
 export function watchFiles(
   { openedDir, manifest }: UnpackedCode,
   job: JobId,
   moreFolders: readonly string[] = [],
+  scope: Scope = () => null,
 ): (callee: FunctionCallee) => FunctionCallee {
   const given = watchOf(openedDir);
   if (openedDir === undefined || given === null) return (callee) => callee;
@@ -79,13 +83,16 @@ export function watchFiles(
     process.env[PYTHON_VARIABLE] = JSON.stringify({ ...watch, ...rules, original, folders, record: file });
     return (callee) => callee;
   }
-  const watcher = new FileWatcher(watch, record);
+  const watcher = new FileWatcher(watch, record, scope);
   interceptCommands((command) => watcher.noticeCommand(command));
   interceptOpens((path, use) => watcher.notice(path, use));
   return (callee) => ({ call: (series) => watcher.during(series, callee), abandon: () => callee.abandon() });
 }
 
+type Scope = () => readonly string[] | null;
+
 class FileWatcher {
+  readonly #scope: Scope;
   readonly #watch: Watch;
   readonly #record: OpenedRecord;
   /** The series in progress, with the texts of their cells once those were needed. */
@@ -96,7 +103,8 @@ class FileWatcher {
   readonly #commands: string[] = [];
   readonly #hash = budgetedHasher(HASHED_AT_OPEN_BYTES_MAX);
 
-  constructor(watch: Watch, record: OpenedRecord) {
+  constructor(watch: Watch, record: OpenedRecord, scope: Scope) {
+    this.#scope = scope;
     this.#watch = watch;
     this.#record = record;
   }
@@ -115,6 +123,8 @@ class FileWatcher {
     if (absolute === null) return;
     const [record, path] = [this.#record, relative(this.#watch.base, absolute)];
     if (record.written.has(path) || this.#recentWrites.has(path)) return;
+    const scope = use === 'write' || use === 'make' || MODULE_FILE.test(path) ? null : this.#scope();
+    if (scope !== null && !record.readings.has(path) && !isWithin(absolute, scope)) return;
     if (use === 'make' && fs.existsSync(absolute)) return;
     if (use === 'list') {
       // Ignore listings of the command's and the code's own folders, since outputs are written there too.

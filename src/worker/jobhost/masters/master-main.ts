@@ -20,6 +20,7 @@ import { declaredTimeout, masterTimeoutMs } from '../../../jobtype/master-timeou
 import type { Inspection, MasterCall, SinkQuestion } from '../../../protocol/interfaces/env.ts';
 import { codeHasPlainValues } from '../../../state/model/edition.ts';
 import { joinPrepared } from '../../../state/model/prepared-fields.ts';
+import { importType, trackTypeFiles } from '../function/in-place-type.ts';
 import { runsBundledCode } from '../protocol/code-entries.ts';
 import { onFirstExitHandler } from '../protocol/exit-handlers.ts';
 import type {
@@ -36,12 +37,12 @@ import type {
   ThreadSetup,
   WriteReturn,
 } from '../protocol/host-messages.ts';
-import { importModule } from '../protocol/job-module.ts';
 import { LineLimiter } from '../protocol/log-lines.ts';
 import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
 import { SetUpError } from '../protocol/set-up.ts';
 import { authorsTrace, placeIn } from '../protocol/source-lines.ts';
 import { preload, threadData } from '../protocol/thread-data.ts';
+import { threadZone } from '../protocol/time-zone.ts';
 import { type CalledMaster, type MasterExports, newMaster } from './called-master.ts';
 import { FieldChanges, FieldGuard, LostFieldError } from './field-guard.ts';
 import { checkPlainMetadata } from './plain-metadata.ts';
@@ -94,11 +95,13 @@ function report(message: MasterReport): void {
 function begin(given: ThreadSetup): void {
   setup = threadData.setup = given;
   ({ mask, forCode: secret } = openThreadSecrets(setup.secrets, report));
+  threadZone.report = (zone) => port.postMessage(zone);
   if (!runsBundledCode(setup)) onFirstExitHandler(() => report({ type: 'has-exit-handlers' }));
 }
 
 async function load(): Promise<MasterExports> {
-  const exported = exportedType(await importModule(setup));
+  const exported = exportedType(await importType(setup));
+  if (!runsBundledCode(setup)) threadZone.watch();
   const type = must(exported.master, 'a Master is only called if its job type exports one');
   report({ type: 'timeout', ms: masterTimeoutMs(declaredTimeout(type)) });
   return { declared: exported.declared, master: type };
@@ -119,6 +122,7 @@ async function run(order: MasterOrder): Promise<void> {
     return answer({ error: 'the instance is gone', lost: true });
   try {
     const value = await call(order);
+    threadZone.check();
     saveCodeCache();
     const isPreparing = order.kind === 'preflight' || order.kind === 'plan' || order.kind === 'tables';
     const changes = isPreparing && !runsBundledCode(setup) ? (await master)?.changes : undefined;
@@ -272,6 +276,7 @@ function askRows(dataset: string): Promise<number> {
 async function create(order: Order<'create'>): Promise<string | null> {
   collecting = null;
   const exported = await load();
+  await trackTypeFiles(setup, order.job);
   const created = newMaster(exported, order);
   if (order.readsStream) markStreamReader(created.master);
   master = Promise.resolve(loaded(exported.declared, created.master));

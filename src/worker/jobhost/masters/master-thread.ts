@@ -31,6 +31,7 @@ import { heapError, isHeapFull } from '../protocol/memory-errors.ts';
 import type { RevealedSecret } from '../protocol/revealed-secrets.ts';
 import type { SpareThreads } from '../protocol/spare-threads.ts';
 import { endStarted } from '../protocol/started-processes.ts';
+import { hostZone, type ZoneReport, zoneError } from '../protocol/time-zone.ts';
 import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
 import { mayTakeLong, mayWaitLong, timeoutAdvice } from './order-limits.ts';
 
@@ -65,6 +66,8 @@ export class MasterThread {
   #silentMs = 0;
   /** Why the thread will exit, if that is known before. */
   #error: string | null = null;
+  /** The thread exits before the Master's first call, since it lacks the time zone of the code. */
+  #isReplaced = false;
 
   constructor(
     setup: ThreadSetup,
@@ -171,9 +174,10 @@ export class MasterThread {
     const thread = spare?.worker ?? startWorker(kind, this.#mark, this.#setup);
     spare?.worker.postMessage(this.#setup);
     this.#error = null;
+    this.#isReplaced = false;
     this.#hasExitHandlers = false;
     this.#timeoutMs = MASTER_CALL_MS;
-    thread.on('message', (report: MasterReport) => this.#receive(report));
+    thread.on('message', (report: MasterReport | ZoneReport) => this.#receive(report));
     thread.on('error', (error) => {
       this.#error ??= isHeapFull(error)
         ? heapError('the Master', kind.heapMb)
@@ -183,8 +187,10 @@ export class MasterThread {
       this.#thread = null;
       const error = this.#error ?? `the Master ended its thread: process.exit(${code})`;
       const hasOrder = this.#queue.length > 0;
+      const isRepeated = this.#isReplaced && this.#error === null;
       void endStarted([spare?.mark ?? this.#mark]).then(() => {
-        if (hasOrder) this.#finish({ error, code: null, lost: false, value: null });
+        if (hasOrder && isRepeated) this.#runNext();
+        else if (hasOrder) this.#finish({ error, code: null, lost: false, value: null });
       });
     });
     captureWorker(thread, this.#report);
@@ -199,7 +205,7 @@ export class MasterThread {
     this.retire();
   }
 
-  #receive(report: MasterReport): void {
+  #receive(report: MasterReport | ZoneReport): void {
     const id = this.#queue[0]?.id;
     switch (report.type) {
       case 'returned':
@@ -218,6 +224,10 @@ export class MasterThread {
       case 'has-exit-handlers':
         this.#hasExitHandlers = true;
         this.#report(report);
+        break;
+      case 'zone':
+        this.#isReplaced = hostZone.adopt(report);
+        if (!this.#isReplaced) this.#error ??= zoneError(report);
         break;
       case 'secret':
         this.#secret(report);

@@ -18,6 +18,7 @@ import { errorText, PolarisError } from '../../../base/errors.ts';
 import { roomBytes } from '../../../base/system/disk-space.ts';
 import { KIB, MIB } from '../../../base/units.ts';
 import type { Archive } from '../../../jobtype/code/archive.ts';
+import { IN_PLACE_ENTRY } from '../../../jobtype/code/in-place.ts';
 import type { TaskBlobs } from '../../../protocol/interfaces/env.ts';
 import { measureDisk, withRoom } from '../../../raft/store/disk-room.ts';
 import { isFunction, type JobCode } from '../../../state/model/job-code.ts';
@@ -104,7 +105,8 @@ export class CodeCache {
       const { manifest } = cached;
       const directory = join(this.#openRoot(), name);
       const { localCwd, dataDir } = this.#options;
-      const local = isFunction(manifest) && manifest.hasFolder !== true ? localCwd : undefined;
+      const isInPlace = manifest.entry === IN_PLACE_ENTRY || (isFunction(manifest) && manifest.hasFolder !== true);
+      const local = isInPlace ? localCwd : undefined;
       const watched = localCwd === undefined ? {} : { openedDir: openedDirOf(dataDir) };
       const keptIn = join(this.#writtenDir, name);
       return { ...cached, ...watched, directory, keptIn, cwd: local ?? join(directory, manifest.cwd ?? '') };

@@ -21,9 +21,9 @@ import { joinBatches } from '../../../data/arrow/batch-joiner.ts';
 import { bytesOf } from '../../../data/arrow/sources.ts';
 import { recordingValuedOf } from '../../../data/arrow/valued-columns.ts';
 import { partitionTypeOf, requirePartitions } from '../../../jobtype/partition-type.ts';
+import { importType, trackTypeFiles } from '../function/in-place-type.ts';
 import { CodeFolder } from '../protocol/code-folder.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
-import { importModule } from '../protocol/job-module.ts';
 import { lowerOwnPriority } from '../protocol/priority.ts';
 import { SetUpError } from '../protocol/set-up.ts';
 import type { PartitionHostOrder, PartitionHostReport } from './partition-host-messages.ts';
@@ -96,7 +96,8 @@ function open(handle: Handle): Promise<ArrowFile> {
 async function start({ job, ...setup }: Extract<PartitionHostOrder, { type: 'setup' }>): Promise<PartitionRunner> {
   const log = (text: string): void => void process.stderr.write(`${text}\n`);
   if (setup.code !== undefined) new CodeFolder(setup.code, log).restore();
-  const type = partitionTypeOf(await importModule(setup));
+  const type = partitionTypeOf(await importType(setup));
+  await trackTypeFiles(setup, job.id);
   requirePartitions(type, job);
   return new PartitionRunner({ job, type: must(type, 'the job has partitions'), open, progressed, log });
 }

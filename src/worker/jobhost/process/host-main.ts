@@ -59,6 +59,7 @@ import { relativeTo } from '../protocol/source-lines.ts';
 import { SpareThreads } from '../protocol/spare-threads.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { killMarked, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
+import { hostZone } from '../protocol/time-zone.ts';
 import { TaskTimer } from '../protocol/work-timer.ts';
 import { type Attempt, type AttemptEvents, timeoutOfTask, timeoutReason, withTimeout } from './attempt.ts';
 import { JobThreads } from './job-threads.ts';
@@ -315,6 +316,7 @@ class Host {
   /** Retires the last job's standing programs and its Master thread, whose module may hold state of that job. */
   #leaveJob(): void {
     this.#standingPrograms.retire();
+    hostZone.reset();
     if (this.#keepsMasterThread) return;
     this.#masterThread?.retire();
     this.#masterThread = null;
@@ -350,7 +352,8 @@ class Host {
   #setUp(order: SetUpJob): void {
     const done = (failed: FailedSetUp | null): void => {
       if (failed === null && isFunction(this.#setup.code?.manifest)) this.#folder?.acceptSetUp();
-      report({ type: 'set-up', failed });
+      const advice = failed?.setUp === 'lasting' ? (this.#folder?.dotenvAdvice ?? '') : '';
+      report({ type: 'set-up', failed: failed && { ...failed, error: failed.error + advice } });
     };
     if (this.#setup.kind === 'program') done(this.#restore());
     else this.#threads.setUp(order, done);
@@ -497,6 +500,7 @@ function main(): void {
     if (nodeStop.pingNode !== null && !IS_BEHIND_PREFIX && process.connected) process.kill(process.ppid, 'SIGTERM');
   });
   nodeStop.expectScheduler(IS_BEHIND_PREFIX);
+  hostZone.begin(() => spares.keepOnly([]));
   const watch = startWatchdog();
   let host: Host | null = null;
   process.on('message', (orders: readonly HostOrder[]) => {

@@ -18,6 +18,7 @@ import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../../base/assert.ts';
 import { waitReason } from '../../../base/errors.ts';
+import { pauseText } from '../../../base/failures/task-pause.ts';
 import { ABORT_GRACE_MS, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
 import { textWithCauses } from '../../../base/secrets/error-causes.ts';
 import { uptimeMs } from '../../../base/system/uptime.ts';
@@ -46,6 +47,7 @@ import { type FailedSetUp, missingModuleAdvice } from '../protocol/set-up.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn, taskTrace } from '../protocol/source-lines.ts';
 import { endStarted } from '../protocol/started-processes.ts';
+import { hostZone, type ZoneReport, zoneError } from '../protocol/time-zone.ts';
 import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
 import { type AttemptEvents, failure, RELEASED, releaseGraceMs, timesCalls } from './attempt.ts';
 
@@ -184,6 +186,8 @@ export class JobThread {
   #isUsed = false;
   /** Terminated because another job needs a thread. */
   #isRetired = false;
+  /** The thread exits before any call of the code, since it lacks the time zone of that code. */
+  #isReplaced = false;
   /** Why the thread will exit, if an error event said so. */
   #error: string | null = null;
   /** Which service was not available, if that was the error. */
@@ -214,7 +218,7 @@ export class JobThread {
     const data: JobThreadData = { ...setup, progress: this.#memory };
     this.#worker = spare ?? startWorker({ entry, heapMb: setup.heapMb }, mark, data);
     spare?.postMessage(data);
-    this.#worker.on('message', (reports: readonly ThreadReport[]) => {
+    this.#worker.on('message', (reports: readonly (ThreadReport | ZoneReport)[]) => {
       for (const report of reports) this.#receive(report);
     });
     this.#worker.on('error', (error: Error) => {
@@ -240,8 +244,13 @@ export class JobThread {
     return this.#attempts.length;
   }
 
+  /** Whether a new thread must load the code again. */
+  get isReplaced(): boolean {
+    return this.#isReplaced;
+  }
+
   get #isEnding(): boolean {
-    return this.#terminating !== null || this.#closing !== null;
+    return this.#terminating !== null || this.#closing !== null || this.#isReplaced;
   }
 
   /** Whether the thread accepts an attempt of a job. */
@@ -424,7 +433,7 @@ export class JobThread {
     this.#close(attempt, FAILED_THREAD_EXIT_MS);
   }
 
-  #receive(report: ThreadReport): void {
+  #receive(report: ThreadReport | ZoneReport): void {
     const running = this.#attempts[0];
     switch (report.type) {
       case 'warm':
@@ -446,6 +455,9 @@ export class JobThread {
         break;
       case 'closed':
         this.#closed();
+        break;
+      case 'zone':
+        this.#lacksZone(report);
         break;
       case 'killed':
         this.#stopped();
@@ -475,6 +487,16 @@ export class JobThread {
       default:
         unreachable(report);
     }
+  }
+
+  /** The thread exits, since its code has set another time zone. */
+  #lacksZone(report: ZoneReport): void {
+    if (hostZone.adopt(report)) {
+      this.#isReplaced = true;
+      this.#isRetired = true;
+      this.#warmed();
+    } else if (this.#setUpEnded === null) this.#outage = pauseText(zoneError(report));
+    else this.#error = zoneError(report);
   }
 
   #line(line: Pick<JobLine, 'source' | 'line' | 'dropped' | 'points'>): void {

@@ -240,6 +240,10 @@ export class JobThreads {
     }
     const thread = ahead ?? this.#start();
     thread.setUp(order, setUpMs, (failed) => {
+      if (thread.isReplaced) {
+        this.#loadingCount -= 1;
+        return this.#load(order, done);
+      }
       if (failed === null) this.#threads.add(thread);
       ended(failed);
     });

@@ -52,6 +52,8 @@ export interface CodeSetup extends CachedCode, UnpackedCode {
 const MODIFIED = new Date('2000-01-01T00:00:00Z');
 /** When the job has overwritten a sent file, its version is saved in a numbered subfolder of this folder. */
 const REPLACED = '.replaced';
+const READS_DOTENV = /['"`/]\.env\b|\b(?:loadEnvFile|load_dotenv|dotenv_values)\(/;
+const DOTENV_STAYS = 'The file .env is not sent with code: set its variables in the environment of the nodes';
 
 export class CodeFolder {
   readonly #setup: CodeSetup;
@@ -114,6 +116,15 @@ export class CodeFolder {
     for (const path of filesIn(directory)) this.#markDisposable(path);
     // If the record cannot be written, these files are kept like output.
     orNull(() => writeDisposable(directory, this.#disposable));
+  }
+
+  /** Returns a sentence for an error of the set-up if the code is meant to read a `.env`, which its copy lacks. */
+  get dotenvAdvice(): string {
+    const { directory, cwd, source, files } = this.#setup;
+    if (!`${cwd}/`.startsWith(`${directory}/`)) return '';
+    const textOf = (path: string) => orNull(() => readFileSync(join(source, path), 'latin1')) ?? '';
+    const isMeant = files.some(({ path }) => /\.(?:mjs|py)$/.test(path) && READS_DOTENV.test(textOf(path)));
+    return isMeant ? `. ${DOTENV_STAYS}` : '';
   }
 
   /** Warns once if the job has written files into its copy, and says where they will be moved. */

@@ -15,6 +15,7 @@
 import { assert } from '../../../base/assert.ts';
 import { uptimeMs } from '../../../base/system/uptime.ts';
 import type { Point } from '../../../base/types.ts';
+import { threadZone } from './time-zone.ts';
 
 const CURSOR = 0;
 const BEGUN = 1;
@@ -145,7 +146,9 @@ export class SharedProgress {
     this.#store(SKIPPED, count);
   }
 
+  /** Ends the thread instead if its code has set another time zone. */
   acknowledge(cursor: Point): void {
+    threadZone.check();
     assert(cursor <= this.#ownBegun, 'only points that were begun are acknowledged');
     this.#store(CURSOR, cursor);
   }

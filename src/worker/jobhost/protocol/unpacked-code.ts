@@ -10,8 +10,8 @@ export interface UnpackedCode {
    */
   readonly directory: string;
   /**
-   * The working directory. It is inside `directory`, except that in a local run a function without a folder uses the
-   * run's working directory.
+   * The working directory. It is inside `directory`, except that in a local run a function or job type without a
+   * folder uses the run's working directory.
    */
   readonly cwd: string;
   readonly manifest: CodeManifest;

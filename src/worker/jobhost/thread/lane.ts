@@ -30,11 +30,11 @@ import { isFunction } from '../../../state/model/job-code.ts';
 import { traitsOf } from '../../../state/model/job-traits.ts';
 import { CHAOS_VARIABLE } from '../chaos/barrier.ts';
 import { workProbed } from '../chaos/probe.ts';
+import { importType } from '../function/in-place-type.ts';
 import type { Surroundings } from '../function/python-callee.ts';
 import { runsBundledCode } from '../protocol/code-entries.ts';
 import { onFirstExitHandler } from '../protocol/exit-handlers.ts';
 import type { AttemptOutcome, JobThreadData, SetUpJob, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
-import { importModule } from '../protocol/job-module.ts';
 import { type KeptProcess, nodeStop } from '../protocol/node-stop.ts';
 import { refusalText } from '../protocol/refused-rows.ts';
 import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
@@ -43,7 +43,7 @@ import { failedSetUp, missingModuleAdvice, SetUpError } from '../protocol/set-up
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn, taskTrace } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
-import { changedZoneWarning } from '../protocol/time-zone.ts';
+import { threadZone } from '../protocol/time-zone.ts';
 import { ThreadData, type ThreadDataOptions } from './data/task-data.ts';
 import { importsForBatches, importsForFunctions } from './lazy-imports.ts';
 import { CallSizer } from './task/call-sizer.ts';
@@ -107,7 +107,6 @@ export class Lane {
   #isOver = false;
   /** Job code has thrown, and parts of it may still run. */
   #hasThrown = false;
-  #isZoneChecked = false;
   #isClosing = false;
   #isTerminated = false;
   /** Resolves when the last set-up has been answered. */
@@ -176,10 +175,11 @@ export class Lane {
     if (this.#endings.length > 0 && !this.#isTerminated) this.#send(this.#endings.splice(0));
   }
 
-  async #load(): Promise<Loaded> {
+  async #load(job?: JobId): Promise<Loaded> {
     if (this.#loaded !== null) return this.#loaded;
-    const exported = exportedType(await importModule(this.#setup));
+    const exported = exportedType(await importType(this.#setup, job));
     assert(exported.kind !== 'program', 'programs do not run in a thread');
+    if (!runsBundledCode(this.#setup)) threadZone.watch();
     this.#loaded = { type: exported.type, partition: exported.partition };
     return this.#loaded;
   }
@@ -193,8 +193,9 @@ export class Lane {
         // Enable source maps only after the imports above, whose time they would double.
         if (code.manifest.kind !== 'python') process.setSourceMapsEnabled(true);
         const type = await functionType(code, JSON.parse(metadata), job, this.#surroundings);
+        if (code.manifest.kind !== 'python') threadZone.watch();
         this.#loaded = { type, partition: null };
-      } else await this.#load();
+      } else await this.#load(job);
       this.#report({ type: 'set-up', failed: null });
     } catch (thrown) {
       const cause = thrown instanceof SetUpError ? thrown.cause : thrown;
@@ -245,7 +246,6 @@ export class Lane {
       // Avoid a spread, since V8 in Node.js 20 takes 1 µs for each property after one.
       Object.assign(outcome, services && { services }, this.#meter && { spent: this.#meter.spent });
       this.#meter = null;
-      this.#checkZone();
       this.#output.end();
       progress.detach();
       this.#running = null;
@@ -342,14 +342,6 @@ export class Lane {
     this.#checkedJob = order.job;
     // The wait would count towards a time limit.
     return order.options.taskTimeoutMs === null ? new LateEmitWatch() : undefined;
-  }
-
-  /** Checks after the first task, since code may load its configuration lazily. */
-  #checkZone(): void {
-    if (this.#isZoneChecked) return;
-    this.#isZoneChecked = true;
-    const warning = changedZoneWarning(true);
-    if (warning !== null) this.#output.log(`warning: ${warning}`);
   }
 
   #doubt(job: JobId, { kind, text }: Doubt): void {

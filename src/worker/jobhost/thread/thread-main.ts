@@ -8,6 +8,7 @@ import { must } from '../../../base/assert.ts';
 import type { ExpectOrder, JobThreadData, LaneOrder, LaneReport, ThreadMessage } from '../protocol/host-messages.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
 import { preload, threadData } from '../protocol/thread-data.ts';
+import { threadZone } from '../protocol/time-zone.ts';
 import { Lane } from './lane.ts';
 import { importsForBatches, importsForFunctions } from './lazy-imports.ts';
 
@@ -30,6 +31,7 @@ function receive(message: ThreadMessage): void {
   begin(message);
   sole = new Lane(message, (reports) => port.postMessage(reports));
   sole.ownThread();
+  threadZone.report = (report) => port.postMessage([report]);
 }
 
 function receiveShared({ lane, message }: LaneOrder): void {
