@@ -175,12 +175,14 @@ export async function startNode(
     }),
     fatal,
   };
+  const peers = foundingVoters(config, address);
   const member = {
     ...config,
     ...compaction,
     address,
-    peers: foundingVoters(config, address),
-    ...(owner !== undefined && { startsAtOnce: true, otherSessionTtlMs: PIPED_SESSION_TTL_MS }),
+    peers,
+    startsAtOnce: peers.length === 1,
+    ...(owner !== undefined && { otherSessionTtlMs: PIPED_SESSION_TTL_MS }),
   };
   const node: Node = new Node(env, member, contents);
   const data = createNodeData({
