@@ -54,9 +54,10 @@ describe('the next job of the same type runs in the host of the last one', { tag
     expect(bench.hostStarts()).toHaveLength(1);
   });
 
-  it('and finds no process that it started', async () => {
+  it.each(['child', 'orphan'])('and finds no process that it started: %s', async (kind) => {
     const bench = await openBench({ commit: true });
-    const epoch = bench.run('misbehave', { job: 'a', metadata: { at: 4, how: 'child-and-continue', detached: true } });
+    const metadata = { at: 4, how: `${kind}-and-continue`, detached: true };
+    const epoch = bench.run('misbehave', { job: 'a', metadata });
     const child = Number((await bench.line(/^child/)).split(' ')[1]);
     expect(await bench.ending(epoch)).toMatchObject({ ending: 'complete' });
     expect(isRunning(child)).toBe(true);

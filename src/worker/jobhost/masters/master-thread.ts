@@ -30,7 +30,7 @@ import type {
 import { heapError, isHeapFull } from '../protocol/memory-errors.ts';
 import type { RevealedSecret } from '../protocol/revealed-secrets.ts';
 import type { SpareThreads } from '../protocol/spare-threads.ts';
-import { endStarted } from '../protocol/started-processes.ts';
+import { endStartedByThread } from '../protocol/started-processes.ts';
 import { hostZone, type ZoneReport, zoneError } from '../protocol/time-zone.ts';
 import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
 import { mayTakeLong, mayWaitLong, timeoutAdvice } from './order-limits.ts';
@@ -188,7 +188,7 @@ export class MasterThread {
       const error = this.#error ?? `the Master ended its thread: process.exit(${code})`;
       const hasOrder = this.#queue.length > 0;
       const isRepeated = this.#isReplaced && this.#error === null;
-      void endStarted([spare?.mark ?? this.#mark]).then(() => {
+      void endStartedByThread(spare?.mark ?? this.#mark).then(() => {
         if (hasOrder && isRepeated) this.#runNext();
         else if (hasOrder) this.#finish({ error, code: null, lost: false, value: null });
       });

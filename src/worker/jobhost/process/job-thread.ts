@@ -46,7 +46,7 @@ import type { RevealedSecret } from '../protocol/revealed-secrets.ts';
 import { type FailedSetUp, missingModuleAdvice } from '../protocol/set-up.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn, taskTrace } from '../protocol/source-lines.ts';
-import { endStarted } from '../protocol/started-processes.ts';
+import { endStartedByThread } from '../protocol/started-processes.ts';
 import { hostZone, type ZoneReport, zoneError } from '../protocol/time-zone.ts';
 import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
 import { type AttemptEvents, failure, RELEASED, releaseGraceMs, timesCalls } from './attempt.ts';
@@ -548,7 +548,7 @@ export class JobThread {
     // A task that had to stop has stopped, however its thread ended.
     const stopped = this.#isEnding || (last !== undefined && last.grace !== null);
     // Skip this for a lane: it has ended its own processes, and shares the mark with the other lanes.
-    if (!hasThreadStayed) await endStarted([this.#mark]);
+    if (!hasThreadStayed) await endStartedByThread(this.#mark);
     if (last === undefined && !this.#isRetired) this.#line({ source: 'log', line: `idle thread ended: ${reason}` });
     const crashed: AttemptOutcome =
       this.#outage === null ? failure(reason) : { ending: 'release', error: this.#outage };

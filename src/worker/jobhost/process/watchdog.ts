@@ -8,6 +8,7 @@
  */
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
+import { ownChild } from '../protocol/started-processes.ts';
 
 /** The last line of the input names the records. The second loop finds children with a group of their own. */
 const SCRIPT = `
@@ -34,6 +35,7 @@ export function startWatchdog(): (recordsPath: string) => void {
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });
+  ownChild.pid = shell.pid;
   // Without a shell, the node or its next start still ends the programs.
   shell.on('error', () => {}).unref();
   (shell.stdin as Socket | null)?.on('error', () => {}).unref();

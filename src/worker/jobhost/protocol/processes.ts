@@ -19,6 +19,9 @@ const GROUP_FIELD = 5 - 3;
 const SESSION_FIELD = 6 - 3;
 /** Fields 14 and 15, for user and system time. */
 const CPU_TIME_FIELDS = [14 - 3, 15 - 3] as const;
+/** Fields 10 and 11 count the page faults of the process, and of the children that it has reaped. */
+const FAULTS_FIELD = 10 - 3;
+const REAPED_FAULTS_FIELD = 11 - 3;
 /** Clock ticks of /proc have 10 ms on all platforms that Node.js supports. */
 const MS_PER_TICK = 10;
 /** Column of /proc/PID/statm. */
@@ -74,6 +77,13 @@ export function cpuMsOf(pid: number): number {
   if (!hasProc()) return sampledListing().get(pid)?.cpuMs ?? 0;
   const fields = statOf(pid);
   return CPU_TIME_FIELDS.reduce((sum, field) => sum + Number(fields[field] ?? 0) * MS_PER_TICK, 0);
+}
+
+/** Returns true unless the kernel shows that the process has never reaped a child. Every child causes page faults. */
+export function mayHaveReaped(pid: number): boolean {
+  const fields = statOf(pid);
+  // A sandbox that does not count faults reports none for the process itself either.
+  return !(Number(fields[FAULTS_FIELD]) > 0 && fields[REAPED_FAULTS_FIELD] === '0');
 }
 
 /** Returns an empty string if the file cannot be read, as when the process has ended. */

@@ -13,7 +13,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { PIPES_CLOSE_MS } from '../../../base/limits.ts';
 import type { Epoch } from '../../../base/types.ts';
 import { freshTable, type ProcessTable, tableBy } from './process-table.ts';
-import { signalGroup, signalProcess } from './processes.ts';
+import { hasProc, mayHaveReaped, signalGroup, signalProcess } from './processes.ts';
 import { listEnvironmentsNow, listNow, sampledListing } from './ps-listing.ts';
 
 /** Environment variable of everything that a job host starts. */
@@ -134,6 +134,19 @@ export async function endStarted(marks: readonly string[], seen: readonly SeenPr
     await sleep(table.pollMs);
     waitedMs += table.pollMs;
   }
+}
+
+/** The only child that a job host starts for itself. */
+export const ownChild: { pid?: number | undefined } = {};
+
+/**
+ * Like `endStarted`, for a thread of this host that has exited. The search reads a file of each process of the machine,
+ * so it is skipped if the host has never had a child besides its own.
+ */
+export async function endStartedByThread(mark: string): Promise<void> {
+  // The own child proves that the kernel lists children. They are read first, since one may be reaped meanwhile.
+  const children = hasProc() ? tableBy(listNow).childrenOf(process.pid) : [];
+  if (children.length !== 1 || children[0] !== ownChild.pid || mayHaveReaped(process.pid)) await endStarted([mark]);
 }
 
 /**

@@ -116,6 +116,10 @@ const failures = {
     return new Promise(() => {});
   },
   'child-and-continue': startChild,
+  'orphan-and-continue'(task) {
+    const { stdout } = spawnSync('sh', ['-c', 'sleep 1000 > /dev/null 2>&1 & echo $!']);
+    task.log(`child ${Number(stdout)}`);
+  },
 };
 
 /** Starts a call for each point of its task, and awaits them after the loop. */
