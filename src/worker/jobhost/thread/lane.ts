@@ -178,8 +178,8 @@ export class Lane {
   async #load(job?: JobId): Promise<Loaded> {
     if (this.#loaded !== null) return this.#loaded;
     const exported = exportedType(await importType(this.#setup, job));
-    assert(exported.kind !== 'program', 'programs do not run in a thread');
     if (!runsBundledCode(this.#setup)) threadZone.watch();
+    assert(exported.kind !== 'program', 'programs do not run in a thread');
     this.#loaded = { type: exported.type, partition: exported.partition };
     return this.#loaded;
   }
