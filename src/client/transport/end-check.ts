@@ -8,7 +8,6 @@
 import { END_MARK } from '../../protocol/api/end-mark.ts';
 import { MEDIA_TYPES, TSV_TYPE } from '../../protocol/api/media-types.ts';
 
-const QUOTE = 0x22;
 const LINE_FEED = 0x0a;
 
 /** The last bytes of complete files, as Latin-1. */
@@ -45,10 +44,7 @@ export class EndCheck {
       this.#tail = Buffer.concat([this.#tail, bytes.subarray(-MARK_BYTES_MAX)]).subarray(-MARK_BYTES_MAX);
     }
     if (!this.#isText) return;
-    // Only cells of CSV contain line ends.
-    if (this.#isCsv && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(QUOTE))
-      this.#addQuoted(bytes);
-    else if (!this.#isQuoted) this.#lines += lineFeedCount(bytes);
+    this.#countLines(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'));
     if (bytes.length > 0) this.#isInLine = this.#isQuoted || bytes.at(-1) !== LINE_FEED;
   }
 
@@ -65,30 +61,20 @@ export class EndCheck {
     return this.#isInLine ? 'its last line is incomplete' : null;
   }
 
-  #addQuoted(bytes: Uint8Array): void {
-    // An iterator would take several times as long as this index.
-    for (let at = 0; at < bytes.length; at++) {
-      // A doubled quote inside a cell closes and opens it again.
-      if (bytes[at] === QUOTE) this.#isQuoted = !this.#isQuoted;
-      else if (bytes[at] === LINE_FEED && !this.#isQuoted) this.#lines++;
+  /** Searching a string is several times faster than a loop over the bytes, and needs no time to warm up. */
+  #countLines(text: string): void {
+    let lineFeed = text.indexOf('\n');
+    for (let at = 0; at < text.length; ) {
+      // Only cells of CSV contain line ends. A doubled quote inside a cell closes and opens it again.
+      const quote = this.#isCsv ? text.indexOf('"', at) : -1;
+      const end = quote < 0 ? text.length : quote;
+      for (; lineFeed >= 0 && lineFeed < end; lineFeed = text.indexOf('\n', lineFeed + 1)) {
+        if (!this.#isQuoted) this.#lines++;
+      }
+      if (quote >= 0) this.#isQuoted = !this.#isQuoted;
+      at = end + 1;
     }
   }
-}
-
-/** Tests four bytes at a time, since this loop sees every byte of a download. */
-function lineFeedCount(bytes: Uint8Array): number {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const { length } = bytes;
-  let count = 0;
-  let at = 0;
-  for (; at + 4 <= length; at += 4) {
-    // The XOR turns line feeds into zero bytes. `flags` has a 1 in each of those, and the product adds them up.
-    const word = view.getInt32(at, true) ^ 0x0a0a0a0a;
-    const flags = (~(((word & 0x7f7f7f7f) + 0x7f7f7f7f) | word) & 0x80808080) >>> 7;
-    count += Math.imul(flags, 0x01010101) >>> 24;
-  }
-  for (; at < length; at++) if (bytes[at] === LINE_FEED) count++;
-  return count;
 }
 
 /** Removes END_MARK from a response to which the node appends it. */

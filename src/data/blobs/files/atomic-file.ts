@@ -7,10 +7,11 @@
 
 import { randomBytes } from 'node:crypto';
 import { constants, renameSync, rmSync } from 'node:fs';
-import { lstat, open, readlink, realpath, stat } from 'node:fs/promises';
+import { type FileHandle, lstat, open, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { isatty } from 'node:tty';
 import { errorText, PolarisError } from '../../../base/errors.ts';
+import { MIB } from '../../../base/units.ts';
 import { syncDirectory } from '../../../raft/store/sync-mark.ts';
 import { writePiece } from '../../spool.ts';
 import { BLOB_UNSYNCED_BYTES_MAX } from './file-copy.ts';
@@ -19,6 +20,8 @@ import { BLOB_UNSYNCED_BYTES_MAX } from './file-copy.ts';
 const OWNER_ONLY = 0o600;
 /** Maximum number of symbolic links to follow, the same as in Linux. */
 const LINK_HOPS = 40;
+/** Size of a write. Each one costs two thread switches, which take longer than writing a packet of a download. */
+const WRITE_BYTES = 1 * MIB;
 
 type Source = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 type Fail = (cause: unknown) => never;
@@ -72,15 +75,7 @@ async function replace(target: string, source: Source, fail: Fail): Promise<void
   const file = await open(temporary, 'wx', OWNER_ONLY).catch(fail);
   try {
     try {
-      let unsyncedBytes = 0;
-      for await (const chunk of source) {
-        await writePiece(file, chunk).catch(fail);
-        unsyncedBytes += chunk.length;
-        // Sync regularly: flushing gigabytes at once would stall the log syncs of a node on this machine.
-        if (unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX) continue;
-        await file.datasync().catch(fail);
-        unsyncedBytes = 0;
-      }
+      await writeJoined(file, source, fail);
       await file.sync().catch(fail);
     } finally {
       await file.close();
@@ -95,4 +90,35 @@ async function replace(target: string, source: Source, fail: Fail): Promise<void
     rmSync(temporary, { force: true });
     throw thrown;
   }
+}
+
+/**
+ * Syncs while it writes, since flushing gigabytes at once would stall the log syncs of a node on this machine. The
+ * source may lend its chunks.
+ */
+async function writeJoined(file: FileHandle, source: Source, fail: Fail): Promise<void> {
+  const joined = Buffer.allocUnsafeSlow(WRITE_BYTES);
+  let filled = 0;
+  let unsyncedBytes = 0;
+  let syncing = Promise.resolve();
+  for await (const chunk of source) {
+    for (let at = 0; at < chunk.length; ) {
+      const taken = Math.min(WRITE_BYTES - filled, chunk.length - at);
+      joined.set(chunk.subarray(at, at + taken), filled);
+      at += taken;
+      filled += taken;
+      if (filled < WRITE_BYTES) continue;
+      await writePiece(file, joined).catch(fail);
+      filled = 0;
+      unsyncedBytes += WRITE_BYTES;
+      if (unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX / 2) continue;
+      await syncing.catch(fail);
+      unsyncedBytes = 0;
+      syncing = file.datasync();
+      // A failure surfaces when the promise is awaited before the next sync.
+      syncing.catch(() => {});
+    }
+  }
+  await writePiece(file, joined.subarray(0, filled)).catch(fail);
+  await syncing.catch(fail);
 }
