@@ -92,6 +92,11 @@ export class MarkedBlobStore implements BlobStore {
     return (await this.#ownStore()).link?.(hash, path) ?? false;
   }
 
+  /** Works without the mark, like `read`. */
+  async locate(hash: BlobHash): Promise<string | null> {
+    return this.#store.locate?.(hash) ?? null;
+  }
+
   async discard(hash: BlobHash): Promise<boolean> {
     return (await this.#ownStore()).discard(hash);
   }

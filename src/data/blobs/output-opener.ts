@@ -35,6 +35,7 @@ export function outputOpener(blobStore: BlobSource): BlobSource {
       opened.set(hash, blob);
       return blob;
     },
+    locate: async (hash) => blobStore.locate?.(hash) ?? null,
   };
   lastOpeners.set(blobStore, new WeakRef(opener));
   return opener;

@@ -2,6 +2,7 @@
  * RepairingBlobStore: a voter's own copies, of which a damaged one is missing from the moment that a reader finds it.
  *
  * Every reader of these copies passes through here: tasks, Masters, downloads, backups and the requests of other nodes.
+ * A thread that finds damage in a located file reads the same rows again through here.
  * The damaged copy is removed, and the reconciler then treats it like any missing one: it fetches another copy, or
  * reports that it has none, so that the leader can record the blob as lost.
  *
@@ -108,6 +109,10 @@ export class RepairingBlobStore implements BlobStore {
 
   async link(hash: BlobHash, path: string): Promise<boolean> {
     return this.#store.link?.(hash, path).catch((cause: unknown) => this.#readFailed(hash, cause)) ?? false;
+  }
+
+  async locate(hash: BlobHash): Promise<string | null> {
+    return this.#isHidden(hash) ? null : (this.#store.locate?.(hash) ?? null);
   }
 
   deleteBelow(hash: BlobHash, index: LogIndex): Promise<boolean> {

@@ -55,7 +55,7 @@ export interface ReplicatedBlobStoreOptions extends BlobReplicatorOptions {
   readonly place: 'local' | 'directory' | 's3';
 }
 
-export type BlobSource = Pick<ReplicatedBlobStore, 'open'>;
+export type BlobSource = Pick<ReplicatedBlobStore, 'open'> & Pick<BlobStore, 'locate'>;
 
 /** A blob of which some node has a copy. */
 export interface OpenBlob {
@@ -192,6 +192,15 @@ export class ReplicatedBlobStore {
   async link(hash: BlobHash, path: string): Promise<boolean> {
     const { store, place } = this.#options;
     return place === 'local' && (store.link?.(hash, path).catch(() => false) ?? false);
+  }
+
+  /**
+   * Returns the path of this node's own copy, as `BlobStore.locate` does, and null on any failure. A shared directory
+   * is left out, since a mount that hangs would block the reading thread for good.
+   */
+  async locate(hash: BlobHash): Promise<string | null> {
+    const { store, place } = this.#options;
+    return place === 'local' ? (store.locate?.(hash).catch(() => null) ?? null) : null;
   }
 
   /** Reads and verifies the whole blob once, since reading each part of an Arrow file would cost as much. */

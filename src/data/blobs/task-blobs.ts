@@ -32,7 +32,7 @@ interface RowReader {
 type Stored = ReturnType<TaskBlobs['storeFile']>;
 
 export function createTaskBlobs(
-  blobStore: Pick<ReplicatedBlobStore, 'open' | 'store'> & Pick<BlobStore, 'link'>,
+  blobStore: Pick<ReplicatedBlobStore, 'open' | 'store'> & Pick<BlobStore, 'link' | 'locate'>,
   mayInline = (): boolean => false,
   cuts: RowReader | null = null,
 ): TaskBlobs {
@@ -57,6 +57,7 @@ export function createTaskBlobs(
       );
     },
     link: async ({ hash }, path) => blobStore.link?.(hash, path) ?? false,
+    locate: async ({ hash }) => blobStore.locate?.(hash) ?? null,
     async open(handle) {
       const { bytes, read } = await blobStore.open(handle.hash, handle.bytes);
       return { bytes, read: (lends) => read(undefined, lends) };

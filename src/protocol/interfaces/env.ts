@@ -263,6 +263,8 @@ export interface TaskBlobs {
    * Creates a file at `path` that begins with the verified blob, if that needs no copy. The file must not be modified.
    */
   link?(handle: Handle, path: string): Promise<boolean>;
+  /** Returns the path of this node's own copy, if that is a file. Its reader must verify it. */
+  locate?(handle: Handle): Promise<string | null>;
   /** The bytes as they are stored. With `lends`, a piece is valid only until the next one is requested. */
   open(handle: Handle): Promise<{ readonly bytes: number; read(lends?: boolean): AsyncIterable<Uint8Array> }>;
 }

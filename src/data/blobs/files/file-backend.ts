@@ -66,19 +66,23 @@ export class FileBackend implements BlobBackend {
   }
 
   restamp(copy: Copy, stamp: LogIndex): Promise<boolean> {
-    return unlessGone(`renaming ${nameOf(copy)}`, rename(this.#path(copy), this.#path({ ...copy, stamp })));
+    return unlessGone(`renaming ${nameOf(copy)}`, rename(this.pathOf(copy), this.pathOf({ ...copy, stamp })));
   }
 
   remove(copy: Copy): Promise<boolean> {
-    return unlessGone(`removing ${nameOf(copy)}`, unlink(this.#path(copy)));
+    return unlessGone(`removing ${nameOf(copy)}`, unlink(this.pathOf(copy)));
   }
 
   link(copy: Copy, path: string): Promise<boolean> {
-    return unlessGone(`linking ${nameOf(copy)}`, link(this.#path(copy), path));
+    return unlessGone(`linking ${nameOf(copy)}`, link(this.pathOf(copy), path));
+  }
+
+  pathOf(copy: Copy): string {
+    return join(this.#folderOf(copy.hash), nameOf(copy));
   }
 
   async identify(copy: Copy): Promise<string | null> {
-    return identityOf(this.#path(copy));
+    return identityOf(this.pathOf(copy));
   }
 
   /**
@@ -88,7 +92,7 @@ export class FileBackend implements BlobBackend {
    */
   async removeOnly(copy: Copy, identity: string): Promise<boolean> {
     const aside = this.#unfinished.asidePath(nameOf(copy));
-    if (!(await unlessGone(`moving ${nameOf(copy)} aside`, rename(this.#path(copy), aside)))) return false;
+    if (!(await unlessGone(`moving ${nameOf(copy)} aside`, rename(this.pathOf(copy), aside)))) return false;
     if ((await identityOf(aside)) === identity) return unlessGone(`removing ${nameOf(copy)}`, unlink(aside));
     await this.putBack(aside, copy);
     return false;
@@ -102,14 +106,14 @@ export class FileBackend implements BlobBackend {
     const { path, file } = await this.#unfinished.create();
     return new FileUpload(path, file, async (copy) => {
       await this.#makeShard(copy);
-      return this.#path(copy);
+      return this.pathOf(copy);
     });
   }
 
   async open(copy: Copy): Promise<OpenCopy | null> {
     let file: FileHandle;
     try {
-      file = await open(this.#path(copy), READ_FLAGS);
+      file = await open(this.pathOf(copy), READ_FLAGS);
     } catch (cause) {
       if (isGone(cause)) return null;
       if (errorCodeOf(cause) === 'ELOOP')
@@ -134,16 +138,12 @@ export class FileBackend implements BlobBackend {
   /** Moves a file back that `removeOnly` has moved aside, perhaps before a crash. */
   async putBack(aside: string, copy: Copy): Promise<void> {
     await this.#makeShard(copy);
-    await unlessGone(`moving ${nameOf(copy)} back`, rename(aside, this.#path(copy)));
+    await unlessGone(`moving ${nameOf(copy)} back`, rename(aside, this.pathOf(copy)));
     await this.sync(copy.hash);
   }
 
   #folderOf(hash: BlobHash): string {
     return join(this.#root, shardOf(hash));
-  }
-
-  #path(copy: Copy): string {
-    return join(this.#folderOf(copy.hash), nameOf(copy));
   }
 
   async #makeShard({ hash }: Copy): Promise<void> {

@@ -126,6 +126,10 @@ export class SmallBlobStore implements BlobStore {
     return this.#large.link?.(hash, path) ?? false;
   }
 
+  async locate(hash: BlobHash): Promise<string | null> {
+    return this.#large.locate?.(hash) ?? null;
+  }
+
   async discard(hash: BlobHash): Promise<boolean> {
     checkHash(hash);
     if ((await this.small.stat(hash)) === null) return this.#large.discard(hash);

@@ -27,6 +27,8 @@ export interface BlobBackend {
   sync(hash: BlobHash): Promise<void>;
   /** Creates a hard link to the copy, if the backend has files. False when the copy no longer exists. */
   link?(copy: Copy, path: string): Promise<boolean>;
+  /** Returns the path of the copy, if the backend has files. */
+  pathOf?(copy: Copy): string;
   createUpload(): Promise<BlobUpload>;
   /** Null when the copy no longer exists. @throws PolarisError BLOB_DAMAGED when it cannot be a copy. */
   open(copy: Copy): Promise<OpenCopy | null>;

@@ -112,6 +112,12 @@ export interface BlobStore {
    */
   link?(hash: BlobHash, path: string): Promise<boolean>;
 
+  /**
+   * Returns the path of the copy, or null if it is not a file of its own. The file is not verified, and may be renamed
+   * or removed at any time (files/copy-reader.ts).
+   */
+  locate?(hash: BlobHash): Promise<string | null>;
+
   /** Scrubs the copy and removes it if it is damaged. True when removed. */
   discard(hash: BlobHash): Promise<boolean>;
 }

@@ -53,7 +53,7 @@ export async function digestOf(piece: Uint8Array): Promise<Uint8Array> {
   return new Uint8Array(Buffer.from(digest, 'latin1'));
 }
 
-/** Computes the digest of a small blob synchronously. */
+/** Computes a digest synchronously, for a small blob or in a thread that does not drive Raft. */
 export function digestNow(piece: Uint8Array): Uint8Array {
   return createHash('sha256').update(piece).digest();
 }

@@ -122,6 +122,11 @@ export class StampedBlobStore implements BlobStore {
     return newest !== null && this.#backend.link(newest, path);
   }
 
+  async locate(hash: BlobHash): Promise<string | null> {
+    const newest = await this.#newest(hash);
+    return newest && (this.#backend.pathOf?.(newest) ?? null);
+  }
+
   async discard(hash: BlobHash): Promise<boolean> {
     const newest = await this.#newest(hash);
     const identity = newest === null ? null : await this.#backend.identify(newest);

@@ -1,6 +1,6 @@
 /**
  * HostedData: the node's side of the batches of one task. It stores segments and checkpoints as replicated blobs, and
- * writes input into files for the thread. A segment that becomes an inline output counts as stored at once.
+ * passes input to the thread (task-inputs.ts). A segment that becomes an inline output counts as stored at once.
  *
  * The reported cursor stays below every segment that is not stored yet, and each stored segment is reported with the
  * first cursor that covers it. A failed copy is retried as long as the task lives; a file that is not valid Arrow fails
@@ -16,7 +16,7 @@
 import { setMaxListeners } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { errorText, PolarisError } from '../../../base/errors.ts';
-import { ERROR_TEXT_MAX } from '../../../base/limits.ts';
+import { BLOB_PIECE_BYTES, ERROR_TEXT_MAX } from '../../../base/limits.ts';
 import { headOf } from '../../../base/text/cut-text.ts';
 import { rangeText } from '../../../base/text/range-text.ts';
 import type { Point, Range } from '../../../base/types.ts';
@@ -39,8 +39,14 @@ import {
 } from '../protocol/data-messages.ts';
 import { checkpointFile, HELD_SEGMENT_BYTES_MAX, segmentFile } from '../protocol/spool-files.ts';
 import type { TableCopies } from './table-copies.ts';
-import { TaskInputs } from './task-inputs.ts';
+import { type LocatedRows, TaskInputs } from './task-inputs.ts';
 import type { TransferWatch } from './transfer-watch.ts';
+
+/**
+ * A thread reads fewer bytes than this through the node. It would verify whole pieces for them, while the node has the
+ * batch of the previous task in memory.
+ */
+export const LINKED_BYTES_MIN = BLOB_PIECE_BYTES;
 
 interface HostedDataOptions {
   readonly order: TaskOrder;
@@ -126,8 +132,12 @@ export class HostedData {
         this.#store(() => this.#storeCheckpoint(request));
         return true;
       case 'read':
-        this.#inputs ??= new TaskInputs({ ...this.#options, open: (source) => this.#open(source) });
-        this.#track(this.#inputs.read(request.reader, request.source));
+        this.#inputs ??= new TaskInputs({
+          ...this.#options,
+          open: (source) => this.#open(source),
+          locate: (source) => this.#locate(source),
+        });
+        this.#track(this.#inputs.read(request.reader, request.source, request.takesLink));
         return true;
       case 'close':
         if (this.#inputs !== null) this.#track(this.#inputs.close(request.reader));
@@ -304,6 +314,25 @@ export class HostedData {
       throw new PolarisError('BAD_OPTION', `the task has no input rows ${rangeText(source.start, source.end)}`);
     }
     return blobs.rows(parts, signal, () => this.#observe('fetch input rows'));
+  }
+
+  /** @param source has passed the checks of `#open` */
+  async #locate(source: InputSource): Promise<LocatedRows | null> {
+    const [part, ...others] = this.#partsOf(source);
+    if (part === undefined || others.length > 0) return null;
+    const { handle, start, end, columns = [] } = part;
+    const isLarge = handle.bytes * (end - start) >= LINKED_BYTES_MIN * handle.rows;
+    if (!isLarge || start === end || end > handle.rows || columns.length > 0) return null;
+    const path = await this.#options.blobs.locate?.(handle);
+    return path == null ? null : { path, handle, start, end };
+  }
+
+  #partsOf(source: InputSource): readonly BlobRows[] {
+    const { order } = this.#options;
+    if (source.of === 'input') return partsOf(order, source);
+    const handle =
+      source.of === 'table' ? findTable(order.tables, source.name).handle : this.#committedCheckpoint?.handle;
+    return handle == null ? [] : [{ handle, start: 0, end: handle.rows }];
   }
 }
 

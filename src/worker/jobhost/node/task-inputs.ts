@@ -1,17 +1,21 @@
 /**
- * TaskInputs: writes input and checkpoints into files for a task, one piece per request. A small input is sent in the
- * answer instead, since a file would cost more than the rest of their task.
+ * TaskInputs: gives a task its input, tables and checkpoints.
+ *
+ * If this node has the rows in a file, the thread gets a link to it, and reads and verifies them itself. Other rows are
+ * written into files, one piece per request. A small input is sent in the answer, since a file would cost more than the
+ * rest of its task.
  *
  * Invariant: a reader has at most two pieces on the disk, the one being read and the next.
  */
-import { mkdir, open, rm } from 'node:fs/promises';
+import { link, mkdir, open, rm } from 'node:fs/promises';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import { KIB, MIB } from '../../../base/units.ts';
 import { readHead } from '../../../data/blobs/small/head.ts';
 import { writeAll } from '../../../data/spool.ts';
+import type { BlobRows } from '../../../protocol/interfaces/env.ts';
 import { BROADCAST_TABLES_MAX } from '../../../state/model/broadcast-tables.ts';
 import type { DataAnswer, InputSource } from '../protocol/data-messages.ts';
-import { pieceFile } from '../protocol/spool-files.ts';
+import { linkFile, pieceFile } from '../protocol/spool-files.ts';
 
 /** Size of a piece. */
 const INPUT_PIECE_BYTES = 4 * MIB;
@@ -29,14 +33,21 @@ interface Reader {
   /** The bytes that remain to be written to piece files. Null before the first file. */
   unwritten: AsyncIterator<Uint8Array> | null;
   piece: number;
-  /** This settles when the requested piece is written. It is null between requests. */
+  isLinked: boolean;
+  /** This settles when the requested piece or link is made. It is null between requests. */
   writing: Promise<unknown> | null;
+}
+
+export interface LocatedRows extends Pick<BlobRows, 'handle' | 'start' | 'end'> {
+  readonly path: string;
 }
 
 interface TaskInputsOptions {
   readonly spool: string;
   /** Opens an Arrow stream. The stream may reuse the memory of a chunk once the next one is requested. */
   readonly open: (source: InputSource) => AsyncIterable<Uint8Array>;
+  /** Returns the source as rows of a file of this node, or null if the thread should not read it itself. */
+  readonly locate?: (source: InputSource) => Promise<LocatedRows | null>;
   readonly answer: (answer: DataAnswer) => void;
 }
 
@@ -49,17 +60,17 @@ export class TaskInputs {
     this.#options = options;
   }
 
-  /** Writes the next piece and announces it, or the error. Never rejects. */
-  async read(number: number, source: InputSource): Promise<void> {
+  /** Makes a link or the next piece and announces it, or the error. Never rejects. */
+  async read(number: number, source: InputSource, takesLink = false): Promise<void> {
     try {
       const reader = this.#readers.get(number) ?? this.#begin(number, source);
       // A second request before the answer is ignored.
       if (reader.writing !== null) return;
-      const writing = this.#nextPiece(number, reader);
+      const writing = this.#next(number, reader, takesLink ? source : null);
       reader.writing = writing;
-      const piece = await writing;
+      const answer = await writing;
       reader.writing = null;
-      if (!this.#isClosed) this.#options.answer({ kind: 'piece', reader: number, piece: reader.piece, ...piece });
+      if (!this.#isClosed) this.#options.answer(answer);
     } catch (thrown) {
       const code = thrown instanceof PolarisError ? thrown.code : 'BLOB_STORE_FAILED';
       const detail = thrown instanceof PolarisError ? thrown.detail : errorText(thrown);
@@ -74,6 +85,7 @@ export class TaskInputs {
     // Wait for the write first, since closing the source releases the memory that is being written.
     await reader.writing?.catch(() => {});
     await reader.source.return?.().catch(() => {});
+    if (reader.isLinked) await rm(linkFile(this.#options.spool, number), { force: true });
     // Remove the last piece, which the thread may not have read.
     if (reader.unwritten !== null) await rm(pieceFile(this.#options.spool, number, reader.piece), { force: true });
   }
@@ -95,9 +107,29 @@ export class TaskInputs {
       );
     }
     const bytes = this.#options.open(source)[Symbol.asyncIterator]();
-    const reader = { source: bytes, isTable, unwritten: null, piece: 0, writing: null };
+    const reader = { source: bytes, isTable, unwritten: null, piece: 0, isLinked: false, writing: null };
     this.#readers.set(number, reader);
     return reader;
+  }
+
+  async #next(number: number, reader: Reader, toLink: InputSource | null): Promise<DataAnswer> {
+    const located = toLink && (await this.#options.locate?.(toLink));
+    if (located && (await this.#link(number, located.path))) {
+      reader.isLinked = true;
+      const { handle, start, end } = located;
+      return { kind: 'linked', reader: number, handle, start, end };
+    }
+    const piece = await this.#nextPiece(number, reader);
+    return { kind: 'piece', reader: number, piece: reader.piece, ...piece };
+  }
+
+  /** Returns false if the copy has been renamed, or the file system has no hard links. */
+  async #link(number: number, path: string): Promise<boolean> {
+    await mkdir(this.#options.spool, { recursive: true, mode: 0o700 });
+    return link(path, linkFile(this.#options.spool, number)).then(
+      () => true,
+      () => false,
+    );
   }
 
   async #nextPiece(number: number, reader: Reader): Promise<{ isLast: boolean; content?: Uint8Array }> {

@@ -8,6 +8,7 @@
 import { z } from 'zod';
 import type { ErrorCode } from '../../../base/errors.ts';
 import { FINGERPRINT_LENGTH_MAX, STAGES_MAX } from '../../../base/limits.ts';
+import type { BlobRows } from '../../../protocol/interfaces/env.ts';
 import { BYPASS_HOWS } from '../../../state/model/bypassed.ts';
 import { LATE_HOWS } from '../../../state/model/overtaken.ts';
 
@@ -55,6 +56,8 @@ export const DATA_REQUEST = z.discriminatedUnion('kind', [
       z.strictObject({ of: z.literal('checkpoint') }),
       z.strictObject({ of: z.literal('table'), name: z.string() }),
     ]),
+    /** The answer may be `linked`. A later request of the same reader then gets the first piece. */
+    takesLink: z.boolean().optional(),
   }),
   /** The reader is not needed any more. */
   z.strictObject({ kind: z.literal('close'), reader: NUMBER }),
@@ -88,6 +91,8 @@ export type DataAnswer =
       readonly isLast: boolean;
       readonly content?: Uint8Array;
     }
+  /** The source is the rows `[start, end)` of a blob, whose copy is linked into the spool folder. */
+  | ({ readonly kind: 'linked'; readonly reader: number } & Pick<BlobRows, 'handle' | 'start' | 'end'>)
   | { readonly kind: 'unreadable'; readonly reader: number; readonly code: ErrorCode; readonly detail: string }
   /** The checkpoint after this stage is committed. */
   | { readonly kind: 'checkpointed'; readonly stage: number };

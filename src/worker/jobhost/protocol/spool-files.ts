@@ -51,3 +51,8 @@ export function checkpointFile(spool: string, number: number): string {
 export function pieceFile(spool: string, reader: number, piece: number): string {
   return join(spool, `reader-${reader}-${piece}`);
 }
+
+/** A hard link to the node's copy of a blob, which must not be modified. Made by the node. */
+export function linkFile(spool: string, reader: number): string {
+  return join(spool, `reader-${reader}`);
+}

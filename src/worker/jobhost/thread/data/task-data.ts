@@ -97,10 +97,7 @@ export class ThreadData implements TaskData {
 
   async table(name: string): Promise<SharedTable> {
     const { cachedTable } = await import('./table-cache.ts');
-    const { readArrowStream } = await import('../../../../data/arrow/arrow-stream.ts');
-    return cachedTable(this.#options.order, name, () =>
-      readArrowStream(this.#inputReader.bytes({ of: 'table', name })),
-    );
+    return cachedTable(this.#options.order, name, () => this.#inputReader.batches({ of: 'table', name }));
   }
 
   emit(batch: unknown, work: EmittedPoints): Promise<void> | undefined {
@@ -185,7 +182,6 @@ export class ThreadData implements TaskData {
   }
 
   async *#read(source: InputSource): AsyncGenerator<RecordBatch> {
-    const { readArrowStream } = await import('../../../../data/arrow/arrow-stream.ts');
-    for await (const batch of readArrowStream(this.#inputReader.bytes(source))) if (batch.numRows > 0) yield batch;
+    for await (const batch of this.#inputReader.batches(source)) if (batch.numRows > 0) yield batch;
   }
 }
