@@ -51,6 +51,8 @@ export interface Format {
   readonly infer?: (source: ByteSource, options: FormatOptions) => Promise<(source: ByteSource) => BatchSource>;
   /** Null for a format that can only be read. */
   readonly write: ((batches: BatchSource) => ByteSource) | null;
+  /** For text: writes further rows, whose bytes continue those of `write`. */
+  readonly writeMore?: (batches: BatchSource) => ByteSource;
 }
 
 const ARROW: Format = {
@@ -70,6 +72,7 @@ const CSV: Format = {
     return (again) => readCsv(again, options.types, kinds, options.onChanged, options);
   },
   write: writeCsv,
+  writeMore: (batches) => writeCsv(batches, {}, false),
 };
 
 export const FORMATS: readonly Format[] = [
@@ -82,7 +85,12 @@ export const FORMATS: readonly Format[] = [
   },
   CSV,
   // The reader of CSV detects the separator.
-  { ...CSV, mediaTypes: [TSV_TYPE], write: (batches) => writeCsv(batches, { separator: '\t' }) },
+  {
+    ...CSV,
+    mediaTypes: [TSV_TYPE],
+    write: (batches) => writeCsv(batches, { separator: '\t' }),
+    writeMore: (batches) => writeCsv(batches, { separator: '\t' }, false),
+  },
   {
     name: 'jsonl',
     mediaTypes: ['application/x-ndjson', 'application/jsonl', 'application/jsonlines', 'application/x-jsonlines'],
@@ -93,6 +101,7 @@ export const FORMATS: readonly Format[] = [
       return (again) => readJsonLines(again, options.types, shapes, options, withKeyLists);
     },
     write: writeJsonLines,
+    writeMore: writeJsonLines,
   },
   {
     name: 'parquet',

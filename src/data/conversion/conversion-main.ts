@@ -12,8 +12,9 @@ import { type BatchSource, type ByteSource, sourceOf } from '../arrow/sources.ts
 import { formatOf } from '../formats.ts';
 import { takingTurns } from '../taking-turns.ts';
 import { Link } from './link.ts';
-import type { FromThread, Order, Piece, ReadTask, ToThread } from './messages.ts';
+import type { FromThread, Order, Piece, ReadTask, Task, ToThread } from './messages.ts';
 import { convertAppend, convertUpload } from './read-body.ts';
+import { serveSections } from './section-writer.ts';
 
 /** The time between two reports of progress. A client is notified less often. */
 const PROGRESS_MS = 100;
@@ -28,13 +29,25 @@ async function work({ task, port }: Order): Promise<void> {
     link.close(new Error('the node has given up the conversion'));
   });
   try {
-    link.post(await (task.kind === 'write' ? write(link, task.mediaType) : read(link, task)));
+    link.post(await run(link, task));
   } catch (thrown) {
     if (isGivenUp) return;
     if (!(thrown instanceof PolarisError)) throw thrown;
     link.post({ kind: 'refused', code: thrown.code, detail: thrown.detail });
   }
   saveCodeCache();
+}
+
+function run(link: NodeLink, task: Task): Promise<Exclude<FromThread, Piece>> {
+  switch (task.kind) {
+    case 'read':
+    case 'append':
+      return read(link, task);
+    case 'write':
+      return write(link, task.mediaType);
+    case 'sections':
+      return serveSections(link, formatOf(task.mediaType));
+  }
 }
 
 async function read(link: NodeLink, task: ReadTask): Promise<Exclude<FromThread, Piece>> {

@@ -13,7 +13,7 @@ import { MessageChannel, Worker } from 'node:worker_threads';
 import { errorCodeOf, errorText, PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/system/package.ts';
 import { Link } from './link.ts';
-import type { FromThread, Order, Task, ToThread } from './messages.ts';
+import type { FromThread, Order, Piece, Task, ToThread } from './messages.ts';
 
 /** Each thread takes about 100 MB while it works. */
 export const CONVERSION_THREADS_MAX = 4;
@@ -55,6 +55,17 @@ export class ConversionThread {
       this.#link.post({ kind: 'end' });
     };
     this.#feeding = sendAll().catch((thrown: unknown) => this.fail(thrown));
+  }
+
+  /** Sends pieces and then a message, without a wait. The caller bounds what is unanswered. */
+  post(message: Exclude<ToThread, Piece>, pieces: readonly (readonly Uint8Array[])[] = []): void {
+    for (const parts of pieces) this.#link.push(parts);
+    this.#link.post(message);
+  }
+
+  /** Lets the thread reuse the memory of a received piece, which is empty afterwards. */
+  giveBack(piece: Uint8Array): void {
+    this.#link.giveBack(piece);
   }
 
   /** @throws the PolarisError of the task, the reason of `fail`, or an Error if the thread has crashed */

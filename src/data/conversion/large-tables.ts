@@ -32,6 +32,7 @@ import {
   type Upload,
 } from './read-body.ts';
 import { isSlowArrow } from './slow-arrow.ts';
+import { writeSections } from './text-sections.ts';
 
 /**
  * A conversion is large if it reads and writes more than this together, which takes about as long as the start of a
@@ -61,7 +62,7 @@ function isConverted(format: FormatName): boolean {
 }
 
 /**
- * Like `convertUpload`, but `store` may be called up to three times.
+ * Like `convertUpload`, but `store` may be called up to three times. Its chunks are lent.
  * @throws the errors of `convertUpload`, and the signal's abort reason
  */
 export async function readUpload(
@@ -170,7 +171,7 @@ async function readAnywhere<T extends ConvertedTable | AppendNotes>(
   try {
     watch.signal?.throwIfAborted();
     thread.feed(kept.again());
-    return (await storeFrom(thread, store, watch)) as T;
+    return (await storeFrom(thread, store, watch, task.kind === 'read')) as T;
   } finally {
     watch.signal?.removeEventListener('abort', abort);
     await thread.end();
@@ -182,12 +183,15 @@ async function storeFrom(
   thread: ConversionThread,
   store: Store,
   { onProgress }: UploadWatch,
+  lends: boolean,
 ): Promise<ConvertedTable | AppendNotes> {
   let isDropped = false;
   async function* file(): ByteSource {
     for (let message = await thread.receive(); message.kind !== 'file-ended'; message = await thread.receive()) {
-      if (message.kind === 'piece') yield message.piece;
-      else if (message.kind === 'progress') onProgress?.(message.rows);
+      if (message.kind === 'piece') {
+        yield message.piece;
+        if (lends) thread.giveBack(message.piece);
+      } else if (message.kind === 'progress') onProgress?.(message.rows);
       else {
         isDropped = true;
         throw new Error('the thread has dropped the file');
@@ -287,13 +291,23 @@ class KeptStart {
   }
 }
 
-/** Writes a table whose stored size is known to be at least `storedBytes`. */
-export async function* writeTable(
-  { name, mediaTypes, write }: Format,
-  source: BatchSource,
-  storedBytes: number,
-): ByteSource {
-  const isLarge = (bytes: number): boolean => isConverted(name) && 2 * bytes > LARGE_CONVERSION_BYTES;
+function isLargeOutput(format: FormatName, storedBytes: number): boolean {
+  return isConverted(format) && 2 * storedBytes > LARGE_CONVERSION_BYTES;
+}
+
+/** Whether a table of this stored size is for `writeSections`. */
+export function hasSections({ name, writeMore }: Format, storedBytes: number): boolean {
+  return writeMore !== undefined && isLargeOutput(name, storedBytes);
+}
+
+/**
+ * Writes a table whose stored size is known to be at least `storedBytes`.
+ * @param lends whether a chunk is needed only until the next one is requested
+ */
+export async function* writeTable(format: Format, source: BatchSource, storedBytes: number, lends = false): ByteSource {
+  if (hasSections(format, storedBytes)) return yield* writeSections(format, source, storedBytes, lends);
+  const { name, mediaTypes, write } = format;
+  const isLarge = (bytes: number): boolean => isLargeOutput(name, bytes);
   const { bytes, batches } =
     name === 'parquet' && !isLarge(storedBytes)
       ? await firstRowGroup(source, isLarge)
@@ -305,8 +319,10 @@ export async function* writeTable(
   }
   try {
     thread.feed(streams());
-    for (let message = await thread.receive(); message.kind === 'piece'; message = await thread.receive())
+    for (let message = await thread.receive(); message.kind === 'piece'; message = await thread.receive()) {
       yield message.piece;
+      if (lends) thread.giveBack(message.piece);
+    }
   } finally {
     await thread.end();
   }

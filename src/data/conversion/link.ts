@@ -3,6 +3,7 @@
  *
  * Invariant: a sender that awaits `send` is at most WINDOW_BYTES and one message ahead of its receiver.
  */
+import { isArrayBuffer } from 'node:util/types';
 import type { MessagePort } from 'node:worker_threads';
 import { KIB, MIB } from '../../base/units.ts';
 import { type ByteSource, joinInto, sizeOf } from '../arrow/sources.ts';
@@ -14,8 +15,8 @@ const MESSAGE_BYTES = 1 * KIB;
 /** Size of a joined piece. Several fit into the window, so both sides can work at once. */
 const JOINED_BYTES = 1 * MIB;
 
-/** A message, or a number that acknowledges that many consumed bytes. */
-type Posted<T> = T | number;
+/** A message, a number that acknowledges that many consumed bytes, or the memory of a consumed piece. */
+type Posted<T> = T | number | ArrayBuffer;
 
 export interface Message {
   readonly kind: string;
@@ -25,6 +26,8 @@ export interface Message {
 export class Link<Sent extends Message, Received extends Message> {
   readonly #port: MessagePort;
   readonly #received: Received[] = [];
+  /** Memory that the receiver has given back. The window bounds it, since it is used before any is allocated. */
+  readonly #spare: ArrayBuffer[] = [];
   #sentBytes = 0;
   #takenBytes = 0;
   #failure: { readonly thrown: unknown } | null = null;
@@ -34,6 +37,7 @@ export class Link<Sent extends Message, Received extends Message> {
     this.#port = port;
     port.on('message', (posted: Posted<Received>) => {
       if (typeof posted === 'number') this.#sentBytes -= posted;
+      else if (isArrayBuffer(posted)) this.#spare.push(posted);
       else this.#received.push(posted);
       this.#wake();
     });
@@ -46,8 +50,13 @@ export class Link<Sent extends Message, Received extends Message> {
    * @throws the reason of `close`
    */
   async send(parts: readonly Uint8Array[]): Promise<void> {
-    this.#transfer({ kind: 'piece', piece: copyOf(parts) });
+    this.push(parts);
     await this.#untilRoom();
+  }
+
+  /** Like `send`, for a caller that has its own bound. */
+  push(parts: readonly Uint8Array[]): void {
+    this.#transfer({ kind: 'piece', piece: copyOf(parts) });
   }
 
   /**
@@ -57,7 +66,7 @@ export class Link<Sent extends Message, Received extends Message> {
    * @throws the error of the source, or the reason of `close`
    */
   async sendJoined(source: ByteSource): Promise<void> {
-    let joined = Buffer.allocUnsafeSlow(JOINED_BYTES);
+    let joined = this.#takeMemory();
     let filled = 0;
     try {
       for await (const part of source) {
@@ -68,14 +77,22 @@ export class Link<Sent extends Message, Received extends Message> {
           filled += taken;
           if (filled < JOINED_BYTES) continue;
           this.#transfer({ kind: 'piece', piece: joined });
-          joined = Buffer.allocUnsafeSlow(JOINED_BYTES);
           filled = 0;
           await this.#untilRoom();
+          joined = this.#takeMemory();
         }
       }
     } finally {
-      if (filled > 0) this.#transfer({ kind: 'piece', piece: copyOf([joined.subarray(0, filled)]) });
+      if (filled > 0) this.#transfer({ kind: 'piece', piece: joined.subarray(0, filled) });
     }
+  }
+
+  /**
+   * Returns the memory of a piece of `sendJoined`, which is empty afterwards. As garbage, every few of them would cost
+   * this thread a full collection.
+   */
+  giveBack({ buffer }: Uint8Array): void {
+    this.#port.postMessage(buffer, [buffer as ArrayBuffer]);
   }
 
   post(message: Exclude<Sent, { readonly kind: 'piece' }>): void {
@@ -105,6 +122,10 @@ export class Link<Sent extends Message, Received extends Message> {
   #transfer(message: Message): void {
     this.#sentBytes += bytesOf(message);
     this.#port.postMessage(message, message.piece === undefined ? [] : [message.piece.buffer as ArrayBuffer]);
+  }
+
+  #takeMemory(): Uint8Array {
+    return new Uint8Array(this.#spare.pop() ?? Buffer.allocUnsafeSlow(JOINED_BYTES).buffer);
   }
 
   #untilRoom(): Promise<void> {

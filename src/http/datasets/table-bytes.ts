@@ -6,7 +6,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Schema } from 'apache-arrow';
+import type { RecordBatch, Schema } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { INLINE_BYTES_MAX } from '../../base/limits.ts';
@@ -20,14 +20,15 @@ import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { widenedTo } from '../../data/arrow/table-shape.ts';
 import type { StoredBlob } from '../../data/blobs/blob-peers.ts';
 import { commonColumns, haveOneSchema, withColumns } from '../../data/blobs/common-columns.ts';
-import type { OpenBlob } from '../../data/blobs/replicated-blob-store.ts';
+import type { BlobSource, OpenBlob } from '../../data/blobs/replicated-blob-store.ts';
 import { readHead } from '../../data/blobs/small/head.ts';
-import { hashOfSmall } from '../../data/blobs/small/small-blob-store.ts';
+import { hashOfSmall, SMALL_BLOB_BYTES_MAX } from '../../data/blobs/small/small-blob-store.ts';
 import { arrowFileOf } from '../../data/blobs/stored-table.ts';
 import { storeRows } from '../../data/blobs/task-blobs.ts';
 import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
-import { readUpload, writeTable } from '../../data/conversion/large-tables.ts';
+import { hasSections, readUpload, writeTable } from '../../data/conversion/large-tables.ts';
 import type { ConvertedTable } from '../../data/conversion/read-body.ts';
+import { LocalRows, type SectionSource, sectionRanges, writeSections } from '../../data/conversion/text-sections.ts';
 import { type Format, formatFor, formatNamed, formatOf } from '../../data/formats.ts';
 import { eachWithoutExact, hasExactColumn, withExactColumnOf, withoutExactColumn } from '../../data/rows/exact-rows.ts';
 import { eachWithGivenKeys } from '../../data/rows/given-json.ts';
@@ -51,7 +52,7 @@ export interface TakenIn {
   readonly stamp: LogIndex;
 }
 
-export type BlobOpener = Pick<DataPlane['blobStore'], 'open'>;
+export type BlobOpener = BlobSource;
 
 /** Rows `[from, to)` of a blob; all of them by default. */
 export interface Part {
@@ -160,10 +161,10 @@ export function giveOut(
   const shownFormat = name === 'arrow' ? shownFormatOf(accept) : name;
   const givesKeys = wanted.isForCode === true && shownFormat === 'jsonl';
   const isExact = givesKeys || shownFormat === SHOWN_AS_VALUES;
-  const write = (batches: BatchSource) => writeShown(givesKeys ? eachWithGivenKeys(batches) : batches);
   return {
     contentType,
     async open(lends = false) {
+      const write = (batches: BatchSource) => writeShown(givesKeys ? eachWithGivenKeys(batches) : batches, lends);
       // Opened before the response begins, so that missing data is an error response and not a broken one.
       const blob = await blobStore.open(first.hash, first.bytes);
       const file = await arrowFileOf(blob);
@@ -172,25 +173,84 @@ export function giveOut(
       const read = (part: Part): BatchSource => readPart(blobStore, { ...part, isExact, lends: lendsBatches });
       const known = [first, ...(wanted.known ?? (Array.isArray(rest) ? rest : []))];
       const mayDiffer = first.schema !== undefined && (Symbol.asyncIterator in rest || !haveOneSchema(known));
+      const inSections = (columns: Schema | null) =>
+        isExact ? null : writeParts(blobStore, wanted, accept, columns, lends);
       if (isInferred(file.schema) || mayDiffer) {
         const common = (await commonColumns(blobStore, known)) ?? file.schema;
         const shown = isInferred(common) ? asOrdinary(common) : withoutExactColumn(common);
         const columns = isExact ? withExactColumnOf(shown, common) : shown;
-        return write(fittedBatches(read, [[first], rest], columns, name === 'jsonl'));
+        return inSections(columns) ?? write(fittedBatches(read, [[first], rest], columns, name === 'jsonl'));
       }
       if (isWhole(wanted, file) && (shownFormat === SHOWN_AS_VALUES || !hasExactColumn(file.schema))) {
         if (name === 'arrow') return storedStream(blob, file, lends);
         if (name === 'arrow-file') return blob.read(undefined, lends);
       }
       const batches = batchesOf(read, { file, ...first, lends: lendsBatches }, rest);
-      return write(isExact || !hasExactColumn(file.schema) ? batches : eachWithoutExact(batches));
+      return inSections(null) ?? write(isExact || !hasExactColumn(file.schema) ? batches : eachWithoutExact(batches));
     },
   };
 }
 
+/** Writes a large text in threads, which read the stored rows themselves. Returns null for any other response. */
+function writeParts(
+  blobStore: BlobOpener,
+  wanted: TableParts,
+  accept: string | undefined,
+  columns: Schema | null,
+  lends: boolean,
+): ByteSource | null {
+  const { first, rest = [] } = wanted;
+  const format = formatFor(accept);
+  const storedBytes = storedBytesOf(wanted);
+  if (!Array.isArray(rest) || !hasSections(format, storedBytes)) return null;
+  return writeSections(format, sectionsOf(blobStore, [first, ...rest], format, columns), storedBytes, lends);
+}
+
+/** Gives the rows as `fittedBatches` and `shownAs` do. @param first the common columns, if the parts may have others */
+async function* sectionsOf(
+  blobStore: BlobOpener,
+  parts: readonly Part[],
+  format: Format,
+  first: Schema | null,
+): SectionSource {
+  const mayWiden = format.name === 'jsonl';
+  let common = first;
+  async function* widening(part: Part): BatchSource {
+    for await (const batch of readPart(blobStore, part)) {
+      if (common !== null && mayWiden) common = widened(common, batch);
+      yield common === null ? batch : withColumns(batch, common);
+    }
+  }
+  for await (const part of takingTurns(parts)) {
+    const { hash, bytes = 0, columns: rules = [] } = part;
+    const file = bytes > SMALL_BLOB_BYTES_MAX && rules.length === 0 ? await openFile(blobStore, part) : null;
+    // The columns of Arrow outputs widen by their values, and those of plain rows by their schema alone.
+    if (file === null || (common !== null && mayWiden && !isInferred(file.schema))) {
+      yield* shownAs(format, widening(part));
+      continue;
+    }
+    if (common !== null && mayWiden) common = widenedFor(common, file.schema);
+    const columns = common;
+    async function* read(from: number, to: number): BatchSource {
+      for await (const batch of readPart(blobStore, { hash, bytes, from, to }))
+        yield columns === null ? batch : withColumns(batch, columns);
+    }
+    for (const { from, to } of sectionRanges(file, bytes, part)) {
+      // The copy is located for each section, since a new stamp renames it.
+      const path = await blobStore.locate?.(hash);
+      if (path == null) {
+        yield* shownAs(format, read(from, part.to ?? file.rows));
+        break;
+      }
+      yield new LocalRows({ copy: { path, hash, bytes }, from, to }, columns, () => shownAs(format, read(from, to)));
+    }
+  }
+}
+
 interface TableWriter extends Pick<Format, 'name'> {
   readonly contentType: string;
-  readonly write: (batches: BatchSource) => ByteSource;
+  /** @param lends whether a chunk is needed only until the next one is requested */
+  readonly write: (batches: BatchSource, lends?: boolean) => ByteSource;
 }
 
 /**
@@ -207,7 +267,11 @@ export function writerFor(accept: string | undefined, beats = false, parts?: Tab
   }
   if (name !== 'arrow') {
     const storedBytes = parts === undefined ? 0 : storedBytesOf(parts);
-    return { name, contentType, write: (batches) => writeTable(format, shownAs(format, batches), storedBytes) };
+    return {
+      name,
+      contentType,
+      write: (batches, lends) => writeTable(format, shownAs(format, batches), storedBytes, lends),
+    };
   }
   // A client that follows a result gets Arrow, and names the format that it writes.
   const shown = shownFormatOf(accept) ?? name;
@@ -287,11 +351,15 @@ async function* fittedBatches(
         continue;
       }
       for await (const batch of read(part)) {
-        if (mayWiden) common = isInferred(batch.schema) ? widenedFor(common, batch.schema) : widenedTo(common, batch);
+        if (mayWiden) common = widened(common, batch);
         yield withColumns(batch, common);
       }
     }
   }
+}
+
+function widened(common: Schema, batch: RecordBatch): Schema {
+  return isInferred(batch.schema) ? widenedFor(common, batch.schema) : widenedTo(common, batch);
 }
 
 /** @throws PolarisError BLOB_MISSING, BAD_ARROW */

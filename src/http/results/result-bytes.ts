@@ -53,7 +53,7 @@ export function giveResult(
     const lends = lendsBytes && name === 'arrow';
     await checkPoints(blobStore, beats ? [first] : firstParts([first, ...rest]), pairing);
     const rows = await withRows(pairedBatches(context, { id: shape.id, pairing, blobStore }, parts, lends));
-    return write(pairedFor(name, shape.isRaw, rows));
+    return write(pairedFor(name, shape.isRaw, rows), lendsBytes);
   };
   return { contentType, open };
 }

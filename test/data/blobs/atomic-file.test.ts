@@ -37,6 +37,17 @@ test('the target of links is made, and is replaced only by complete data', async
   expect([readFileSync(target, 'utf8'), lstatSync(link).isSymbolicLink()]).toEqual(['new', true]);
 });
 
+test('a long file has all chunks of a source that reuses its memory', async () => {
+  const path = join(testDirectory(), 'long');
+  const [memory, count] = [Buffer.alloc(700_001), 14];
+  function* lent(): Generator<Uint8Array> {
+    for (let at = 0; at < count; at++) yield memory.fill(at);
+  }
+  await writeFileAtomic(path, lent());
+  const expected = Buffer.concat(Array.from({ length: count }, (_, at) => Buffer.alloc(memory.length, at)));
+  expect(readFileSync(path).equals(expected)).toBe(true);
+});
+
 test('a directory and a loop of links are refused', async () => {
   const directory = testDirectory();
   symlinkSync('loop', join(directory, 'loop'));
