@@ -112,7 +112,8 @@ export class RepairingBlobStore implements BlobStore {
   }
 
   async locate(hash: BlobHash): Promise<string | null> {
-    return this.#isHidden(hash) ? null : (this.#store.locate?.(hash) ?? null);
+    if (this.#isHidden(hash)) return null;
+    return this.#store.locate?.(hash) ?? null;
   }
 
   deleteBelow(hash: BlobHash, index: LogIndex): Promise<boolean> {

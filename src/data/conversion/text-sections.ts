@@ -22,8 +22,8 @@ import { writeSection } from './section-writer.ts';
 
 /** Stored size of a section. A thread verifies up to one piece more than that, and its text should fit its link. */
 export const SECTION_BYTES = 4 * MIB;
-/** A further thread pays for its start from this many stored bytes. */
-export const BYTES_PER_THREAD = 16 * MIB;
+/** Stored bytes per thread. One writes them as CSV in about three times the time that another needs to start. */
+export const BYTES_PER_THREAD = 64 * MIB;
 /** Unwritten sections per thread: one that it works on, and the next. */
 const SECTIONS_AHEAD = 2;
 

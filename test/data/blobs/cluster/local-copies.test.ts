@@ -161,8 +161,9 @@ describe('a large download', () => {
 
   test.each([MEDIA_TYPES.csv, TSV_TYPE, MEDIA_TYPES.jsonl])('as %s is the text of one writer', async (accept) => {
     const handle = await stored(accept);
-    const parts = [{ ...handle, from: 123, to: ROWS - 45 }] as const;
-    expect(handle.bytes).toBeGreaterThan(BYTES_PER_THREAD);
+    // The size is estimated from the bytes per row, so this part counts as large enough for two threads.
+    const rows = (ROWS * handle.bytes) / (2 * BYTES_PER_THREAD);
+    const parts = [{ ...handle, rows, from: 123, to: ROWS - 45 }] as const;
     for (const at of [0, await nodeWithout(handle)]) {
       const { text, areLocal, threads } = await download(at, parts, accept);
       expect([threads, areLocal.length > 3, new Set(areLocal)]).toEqual([2, true, new Set([at === 0])]);
