@@ -13,20 +13,35 @@ const CODES_PART = /(?<=<!-- codes: begin -->\n).*(?=<!-- codes: end -->)/s;
 /** Many texts end with this clause, and the page says it once. */
 const DETAIL_CLAUSE = /; the detail (says|names|lists) [^.]*(?=\.)/;
 
-/** Errors with the same status, exit code and advice to retry share a heading. */
+/** A refused or stopped node needs an operator, and the command line and the log do not print the remedy. */
+const EXPLAINED_STATUSES = [403, 500];
+
+/** Errors with the same status, exit code and advice to retry share a row. */
 function codeLists(): string {
-  const lists = new Map<string, string>();
-  for (const code of CODES.toSorted((one, other) => ERRORS[one].status - ERRORS[other].status)) {
-    const { status, exit, retry, text } = ERRORS[code];
-    const heading = `**HTTP ${status}, exit code ${exit}${retry ? ', retryable' : ''}**`;
-    lists.set(heading, `${lists.get(heading) ?? ''}- \`${code}\`: ${text.replace(DETAIL_CLAUSE, '')}\n`);
+  const codes = CODES.toSorted((one, other) => ERRORS[one].status - ERRORS[other].status);
+  const rows = new Map<string, string[]>();
+  for (const code of codes) {
+    const { status, exit, retry } = ERRORS[code];
+    const head = `| ${status}${retry ? ', retryable' : ''} | ${exit} |`;
+    rows.set(head, [...(rows.get(head) ?? []), `\`${code}\``]);
   }
-  return `${Array.from(lists, ([heading, lines]) => `\n${heading}\n\n${lines}`).join('')}\n`;
+  const explained = codes.filter((code) => EXPLAINED_STATUSES.includes(ERRORS[code].status));
+  return [
+    '',
+    '| HTTP status | exit code | codes |',
+    '|---|---|---|',
+    ...Array.from(rows, ([head, names]) => `${head} ${names.join(', ')} |`),
+    '',
+    'These usually need an operator:',
+    '',
+    ...explained.map((code) => `- \`${code}\`: ${ERRORS[code].text.replace(DETAIL_CLAUSE, '')}`),
+    '\n',
+  ].join('\n');
 }
 
 if (process.env['REWRITE'] === '1') writeFileSync(PAGE, readFileSync(PAGE, 'utf8').replace(CODES_PART, codeLists));
 
-test('the page has every error of the table with its text, and no other', () => {
+test('the page has every error of the table with its status, and no other', () => {
   expect(CODES_PART.exec(readFileSync(PAGE, 'utf8'))?.[0]).toBe(codeLists());
 });
 

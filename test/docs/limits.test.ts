@@ -100,10 +100,9 @@ function faultOf(cell: string): string | null {
   return quantities.length === 0 ? null : 'a number has no source';
 }
 
-/** The cells of each row below the table of contents, without the heads of tables. */
-const ROWS = Array.from(
-  PAGE.slice(PAGE.indexOf('\n## ')).matchAll(/^\| (?!---)(.*) \|$(?!\n\| ---)/gm),
-  ([, row = '']) => row.split(' | '),
+/** The cells of each row, without the heads of tables. */
+const ROWS = Array.from(PAGE.slice(PAGE.indexOf('\n## ')).matchAll(/^\| (.*) \|$(?!\n\|---)/gm), ([, row = '']) =>
+  row.split(' | '),
 );
 const FAULTS = ROWS.flatMap(([what, cell = '']) => {
   const fault = faultOf(cell);
@@ -116,7 +115,7 @@ test('every number in the column of limits is that of the code', () => {
 });
 
 test('every option with bounds has a row', () => {
-  expect(Object.keys(NUMBER_OPTIONS).filter((name) => !PAGE.includes(`<!-- options.${name} -->`))).toEqual([]);
+  expect(Object.keys(NUMBER_OPTIONS).filter((name) => !new RegExp(`options\\.${name}[ =]`).test(PAGE))).toEqual([]);
 });
 
 test('every error code on the page exists', () => {

@@ -1,5 +1,5 @@
 /**
- * docs/reference/cluster.md has a line for each metric, and for no other.
+ * docs/reference/cluster.md has each metric in its table, and no other.
  */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -16,8 +16,9 @@ test('every metric, and no other', async () => {
     table: null,
     cache: { hits: 0, misses: 0, evictions: 0, pieces: 0, bytes: 0 },
   });
-  const rows = [...PAGE.matchAll(/^- (`polaris_.*?)(?: by |: )/gm)].flatMap(
-    ([, names = '']) => names.match(/\w{5,}/g) ?? [],
-  );
+  const rows =
+    PAGE.match(/^\|.*/gm)
+      ?.join('')
+      .match(/(?<=`)polaris_\w+/g) ?? [];
   expect(rows.toSorted()).toEqual((text.match(/(?<=^# HELP )polaris_\w+/gm) ?? []).toSorted());
 });

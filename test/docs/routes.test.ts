@@ -1,5 +1,5 @@
 /**
- * docs/reference/http.md has a line for each route, as `METHOD /path`, and no other. bin/route-reference.ts writes most
+ * docs/reference/http.md names each route, as `METHOD /path`, and no other. bin/route-reference.ts writes most
  * of them.
  */
 import { readFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ const PAGE = readFileSync(HTTP_PAGE, 'utf8');
 /** Accepts any access: the routes are listed, and none is called. */
 const STUB = new Proxy({}, { get: () => STUB }) as never;
 
-test('the lists of routes are current', () => {
+test('the table of routes is current', () => {
   expect(PAGE, 'run npx tsx bin/route-reference.ts').toBe(withRoutes(PAGE));
 });
 
@@ -46,6 +46,7 @@ test('every route, and no other', async () => {
     routes.push(...methods.filter((method) => method !== 'HEAD').map((method) => `${method} ${path}`));
   }
   await app.close();
-  const documented = [...PAGE.matchAll(/^- `([A-Z]+ \/[^`?]*)`: /gm)].map(([, route]) => route);
+  const section = PAGE.slice(PAGE.indexOf('## Routes'), PAGE.indexOf('## All requests'));
+  const documented = [...section.matchAll(/`([A-Z]+ \/[^`?]*)`/g)].map(([, route]) => route);
   expect(documented.toSorted()).toEqual(routes.toSorted());
 });

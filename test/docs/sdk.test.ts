@@ -1,6 +1,6 @@
 /**
- * docs/reference/sdk.md names every export of the package, every method of the SDK client and every member of
- * TaskContext. The comment of each method has an example, which editors show.
+ * docs/reference/sdk.md names every value that the package exports, every method of the SDK client and every member of
+ * TaskContext. Types are left to the declarations. The comment of each method has an example, which editors show.
  */
 
 import { readFileSync } from 'node:fs';
@@ -26,13 +26,14 @@ function missing(names: readonly string[]): string[] {
 }
 
 test.each([
-  ['src/index.ts', 60],
-  ['src/client/testing/index.ts', 6],
-])('every export of %s', (path, count) => {
-  const lists = [...read(path).matchAll(/^export (?:type )?\{([^}]*)\}/gm)];
-  const names = lists.flatMap(([, list = '']) => list.split(',').map((name) => name.replace('type ', '').trim()));
-  expect(names.length).toBeGreaterThan(count);
-  expect(missing(names.filter((name) => name !== ''))).toEqual([]);
+  ['src/index.ts', 10],
+  ['src/client/testing/index.ts', 1],
+])('every value that %s exports', (path, count) => {
+  const lists = [...read(path).matchAll(/^export \{([^}]*)\}/gm)];
+  const names = lists.flatMap(([, list = '']) => list.split(',').map((name) => name.trim()));
+  const values = names.filter((name) => name !== '' && !name.startsWith('type '));
+  expect(values.length).toBeGreaterThan(count);
+  expect(missing(values)).toEqual([]);
 });
 
 test.each([
