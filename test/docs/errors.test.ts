@@ -13,7 +13,7 @@ const CODES_PART = /(?<=<!-- codes: begin -->\n).*(?=<!-- codes: end -->)/s;
 /** Many texts end with this clause, and the page says it once. */
 const DETAIL_CLAUSE = /; the detail (says|names|lists) [^.]*(?=\.)/;
 
-/** A refused or stopped node needs an operator, and the command line and the log do not print the remedy. */
+/** The page has the remedies of these errors, which need an operator. The others are explained where they occur. */
 const EXPLAINED_STATUSES = [403, 500];
 
 /** Errors with the same status, exit code and advice to retry share a row. */
