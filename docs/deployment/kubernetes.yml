@@ -1,5 +1,5 @@
 # Three voters, and workers that follow the work: kubectl apply --filename kubernetes.yml
-# ../cluster/kubernetes.md says what to adapt, and how to operate them.
+# ../cluster/start.md#kubernetes says what to adapt, and how to operate them.
 #
 # The pods run users' code, so they get no token for the API of Kubernetes and meet the Pod Security level `restricted`.
 # Service links are off, since a node would take their POLARIS_* variables for settings.

@@ -73,6 +73,7 @@ export function pageWith(page: string, { benchmarks, proofs }: Recorded): string
     HEADLINES.map(({ row }) => row),
   );
   const further = pick(benchmarks, FURTHER_ROWS);
+  const isTable = ([row]: Figures[number]): boolean => /^(files|range)-/.test(row);
   const compared = pick(benchmarks, SYSTEM_ROWS);
   const shownProofs = pick(proofs, PROOFS);
   const shown = [...compared, ...headlines, ...further, ...shownProofs];
@@ -86,8 +87,9 @@ export function pageWith(page: string, { benchmarks, proofs }: Recorded): string
   const systems = new Set(compared.flatMap(([, one]) => ('systems' in one ? Object.keys(one.systems) : [])));
   const parts = {
     systems: `${figureTable(compared, [...systems])}\n\nThe peers were ${versionsOf(compared.filter(([, one]) => 'systems' in one))}.`,
-    headlines: figureTable(headlines),
-    further: figureTable(further),
+    tables: figureTable([...headlines, ...further].filter(isTable)),
+    headlines: figureTable(headlines.filter((one) => !isTable(one))),
+    further: figureTable(further.filter((one) => !isTable(one))),
     proofs: table(
       ['proof', 'result', 'command', 'origin'],
       shownProofs.map(([title, one]) => [

@@ -120,12 +120,12 @@ async function scriptOf(page: string, dir: string): Promise<string> {
   const script: string[] = [];
   for (const { from, lines } of blocksOf(page).filter(isRun))
     for (const [at, line] of lines.entries()) script[from + at] = line;
-  const [port] = await takePorts(1);
+  const ports = await takePorts(10);
   const replaced: readonly (readonly [RegExp, string])[] = [
     [/^( *)polaris (?=dev|node)/gm, '$1serve polaris '],
     [/(?<![\w"])ID\b/g, '$(newest)'],
     [/(10\.0\.0\.1|127\.0\.0\.1):7070|HOST:PORT/g, address],
-    [/10\.0\.0\.\d:7070/g, `127.0.0.1:${port}`],
+    ...ports.map((port, host) => [new RegExp(`10\\.0\\.0\\.${host}:7070`, 'g'), `127.0.0.1:${port}`] as const),
     [/\/(?=(tmp|backups|var\/lib)\/)/g, `${dir}/`],
   ];
   return replaced.reduce(

@@ -69,12 +69,15 @@ test('the commands of README.md run, and print what it shows', async () => {
 
   const read = (name: string): string => readFileSync(join(dir, name), 'utf8');
   expect(read('out')).toBe(Array.from({ length: 100 }, (_, index) => `${index + 1}\n`).join(''));
+  const mails = Array.from({ length: 100 }, (_, point) => `Dear customer ${point}`);
+  expect(read('outbox').trimEnd().split('\n').toSorted()).toEqual(mails.toSorted());
 
   // The shell has no terminal, so the aligned table is rendered from the report of its chaos test.
   const printed = output + alignedTable(JSON.parse(read('chaos.json')));
   const shown = BLOCKS.flatMap(({ language, lines }) => (language === 'text' ? lines : [])).join('\n');
   for (const pattern of [
     /^Verified: 100 of 100 points done, /m,
+    /^product,revenue\ntea,750\ncoffee,320$/m,
     /^covered +yes\nmissing +none\nfailed +none$/m,
     /^333333283333335000000$/m,
     // The job of this test ends before its first crash.

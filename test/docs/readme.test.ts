@@ -7,30 +7,31 @@ import { expect, test } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** The cells of each line of each table. */
-function tableRows(page: string): string[][] {
-  const lines = readFileSync(join(ROOT, page), 'utf8').split('\n');
-  return lines
-    .filter((line) => line.startsWith('|'))
-    .map((line) =>
-      line
-        .slice(1, -1)
-        .split('|')
-        .map((cell) => cell.trim()),
-    );
+type Row = Readonly<Record<string, string>>;
+
+/** The rows of all tables of a page, with their cells by column. The first column has no figures and is left out. */
+function tableRows(page: string): Row[] {
+  const tables = readFileSync(join(ROOT, page), 'utf8').match(/(^\|.*\n)+/gm) ?? [];
+  return tables.flatMap((table) => {
+    const [columns = [], , ...rows] = table
+      .trimEnd()
+      .split('\n')
+      .map((line) => line.slice(2, -2).split(' | ').slice(1));
+    return rows.map((cells) => Object.fromEntries(columns.map((column, at) => [column, cells[at] ?? ''])));
+  });
 }
 
-test('each row of its table has the systems and figures of a benchmark with three samples', () => {
-  const benchmarks = tableRows('docs/internals/measurements.md');
-  const [[, ...systems] = [], , ...rows] = tableRows('README.md');
-  expect(benchmarks[0]?.slice(1, systems.length + 1)).toEqual(systems);
-  // The counts of a kill follow a semicolon, and the number of samples follows the systems.
-  const measured = benchmarks.map((cells) => cells.slice(1, systems.length + 2).map((cell) => cell.split(';')[0]));
-  // A benchmark beside one peer has the figure of one node, and then the peer's with its name.
-  const besideOne = benchmarks.map(([, own, peer = '', samples]) => {
-    const [name, figure] = peer.split(';')[0]!.split(': ');
-    return [own, ...systems.slice(1).map((system) => (system === name ? figure : '–')), samples];
-  });
+/** The column `peer` has names and figures, as in `Dask: 4 s; a loop: 5 s`. Elsewhere, a remark follows a semicolon. */
+function figuresOf({ peer = '', ...others }: Row): Row {
+  return Object.fromEntries([
+    ...Object.entries(others).map(([column, cell]) => [column, cell.split(';')[0]]),
+    ...peer.split('; ').map((one) => one.split(': ')),
+  ]);
+}
+
+test('each row of its tables has the systems and figures of a benchmark with three samples', () => {
+  const benchmarks = tableRows('docs/internals/measurements.md').map(figuresOf);
+  const rows = tableRows('README.md');
   expect(rows.length).toBeGreaterThan(0);
-  for (const [, ...figures] of rows) expect([...measured, ...besideOne]).toContainEqual([...figures, '3']);
+  for (const row of rows) expect(benchmarks).toContainEqual(expect.objectContaining({ ...row, samples: '3' }));
 });

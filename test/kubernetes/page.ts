@@ -7,7 +7,7 @@ import { must } from '../../src/base/assert.ts';
 import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { blocksOf } from '../docs/blocks.ts';
 
-const PAGE = 'docs/cluster/kubernetes.md';
+const PAGE = 'docs/cluster/start.md';
 
 /** Returns the lines of a block after a heading, without prompts. The first block has the index 0. */
 export function blockAfter(heading: string, index = 0): readonly string[] {

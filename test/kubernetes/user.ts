@@ -63,7 +63,7 @@ export class User {
   /** DNS caches only after the deployment, which would otherwise wait 30 s for names that were missing at its start. */
   async deploy(image?: string, manifest?: string): Promise<void> {
     this.copyManifest(image, manifest);
-    await this.type(...blockAfter('Deploy', 1), 'kubectl rollout status deployment/polaris-workers');
+    await this.type(...blockAfter('Kubernetes'), 'kubectl rollout status deployment/polaris-workers');
     this.#dns.ttlMs = DNS_TTL_MS;
   }
 }

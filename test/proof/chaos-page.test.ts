@@ -1,5 +1,5 @@
 /**
- * The measured part of docs/internals/chaos.md: a run that broke a guarantee stays recorded, and is named and counted.
+ * The chaos figures of the manual: a run that broke a guarantee stays recorded, and is named and counted.
  */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -83,51 +83,51 @@ test('a run of nemeses without a strike misses its goal', () => {
 describe('the page', () => {
   test('says on which machine the runs were made, and that none broke a guarantee', () => {
     expect(summaryOf([KEPT])).toBe('none of 1 runs broke a guarantee');
-    expect(pageWith(EMPTY, [KEPT], PARTS)).toContain(
+    expect(pageWith(EMPTY, [KEPT])).toContain(
       'None of 1 runs broke a guarantee. The figures are for 2 cores (slow), Node v20.\n',
     );
   });
 
   test('names the runs that broke a guarantee', () => {
-    const page = pageWith(EMPTY, [KEPT, BROKEN], PARTS);
+    const page = pageWith(EMPTY, [KEPT, BROKEN]);
     expect(page).toContain('1 of 2 runs broke a guarantee');
     expect(page).toContain(`\n\n- BROKEN in 1,000 kill at-least-once redis: ${LOST} (--seed 2)\n\n`);
   });
 
-  test('has one row for all seeds and lengths: the sums of the counts, and the worst share and times', () => {
-    const rows = [rowWith({ length: 4_000, missing: 1, duplicates: 40, regrantMsP99: null })];
-    const page = pageWith(EMPTY, [KEPT, { ...BROKEN, rows }], PARTS);
-    expect(page.match(/^\| `--compress.*$/gm)).toEqual([
-      '| `--compress 10 --mode kill --sink redis` | 2 | 5,000 | 30 | 1 | 0 | 43 (0.86 %) | 1.00 % | 1.2 s | 0.6 s |',
+  test('has one row for all seeds, lengths and modes: the sums of the counts, and the worst share and times', () => {
+    const rows = [rowWith({ length: 4_000, mode: 'leader', missing: 1, duplicates: 40, regrantMsP99: null })];
+    const page = pageWith(EMPTY, [KEPT, { ...BROKEN, rows }]);
+    expect(page.match(/^\| `--delivery.*$/gm)).toEqual([
+      '| `--delivery at-least-once --commit-every 1 --compress 10` | 2 | 5,000 | 30 | 1 | 0 | 43 (0.86 %) | 1.00 % | 1.2 s | 0.6 s |',
     ]);
   });
 
   test('keeps the text around the measured part, and replaces that part', () => {
-    const page = pageWith(EMPTY, [KEPT], PARTS);
+    const page = pageWith(EMPTY, [KEPT]);
     expect(page).toMatch(/^before\n<!-- measured: begin -->\n\n[\s\S]*\n<!-- measured: end -->\nafter\n$/);
     expect(page).not.toContain('old');
-    expect(pageWith(page, [KEPT], PARTS)).toBe(page);
-    expect(() => pageWith('nothing', [KEPT], PARTS)).toThrow('measured: begin');
+    expect(pageWith(page, [KEPT])).toBe(page);
+    expect(() => pageWith('nothing', [KEPT])).toThrow('measured: begin');
   });
 
   test('has a row of its own for runs with another commitEvery', () => {
-    const page = pageWith(EMPTY, [KEPT, { ...KEPT, rows: [rowWith({ commitEvery: 100 })] }], PARTS);
-    expect(page).toContain('--mode kill --commit-every 100 --sink');
+    const page = pageWith(EMPTY, [KEPT, { ...KEPT, rows: [rowWith({ commitEvery: 100 })] }]);
+    expect(page.match(/--commit-every \d+/g)).toEqual(['--commit-every 1', '--commit-every 100']);
   });
 
   test('has runs of other lengths too', () => {
-    const page = pageWith(EMPTY, [{ ...KEPT, part: 'Kill -9, 77 points', rows: [rowWith({ length: 77 })] }], PARTS);
+    const page = pageWith(EMPTY, [{ ...KEPT, part: 'Kill -9, 77 points', rows: [rowWith({ length: 77 })] }]);
     expect(page).toContain('| 1 | 77 |');
   });
 });
 
-describe('docs/internals/chaos.md', () => {
+describe('docs/internals/measurements.md', () => {
   const read = (name: string) => readFileSync(resolve(import.meta.dirname ?? '.', `../../docs/${name}`), 'utf8');
   const recorded = JSON.parse(read('chaos.json')) as Measured[];
 
   test('has the recorded runs', () => {
-    const parts = partsOf({ lengths: '1000,5000', compress: '5' });
-    expect(read('internals/chaos.md')).toBe(pageWith(read('internals/chaos.md'), recorded, parts));
+    const page = read('internals/measurements.md');
+    expect(page).toBe(pageWith(page, recorded));
   });
 
   test('counts the goals that the recorded runs missed', () => {

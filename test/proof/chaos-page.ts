@@ -1,6 +1,6 @@
 /**
- * The measured part of docs/internals/chaos.md: which runs are still to be made, their goals, and the table of the
- * recorded ones.
+ * The chaos figures of docs/internals/measurements.md: which runs are still to be made, their goals, and the table of
+ * the recorded ones.
  *
  * Pure: equal records give equal bytes. Every recorded run is counted on the page, including those that broke a
  * guarantee, and is never repeated.
@@ -136,7 +136,7 @@ function goalsMissed({ length, mode, delivery, nemeses, commitEvery, duplicates,
 }
 
 /** The page with the recorded runs between its two markers. @throws Error without them */
-export function pageWith(page: string, recorded: readonly Measured[], parts: readonly Part[]): string {
+export function pageWith(page: string, recorded: readonly Measured[]): string {
   const [begin, end] = [page.indexOf(BEGIN), page.indexOf(END)];
   if (begin < 0 || end < begin) throw new Error(`the page needs a line "${BEGIN}" and below it "${END}"`);
   const summary = summaryOf(recorded);
@@ -145,7 +145,7 @@ export function pageWith(page: string, recorded: readonly Measured[], parts: rea
   const body = [
     `${summary.charAt(0).toUpperCase()}${summary.slice(1)}. ${originOf(recorded)}\n`,
     ...(broken.length === 0 ? [] : [broken.join('')]),
-    tableOf(recorded, parts),
+    tableOf(recorded),
     ...(skipped.size === 0 ? [] : [[...skipped].map(([name, reason]) => `- skipped: ${name}: ${reason}\n`).join('')]),
   ];
   return `${page.slice(0, begin)}${BEGIN}\n\n${body.join('\n')}\n${page.slice(end)}`;
@@ -176,34 +176,17 @@ const COLUMNS = [
   'worst re-grant p99',
 ];
 
-/**
- * One row for the runs that differ only in seed and length, or that belong to `--nemesis each`. With the options of a
- * job, each length has its own.
- */
-function tableOf(recorded: readonly Measured[], parts: readonly Part[]): string {
-  const order = parts.map(({ title }) => title);
-  const inOrder = recorded.toSorted((one, other) => order.indexOf(one.part) - order.indexOf(other.part));
+/** One row for the runs with the same delivery, commitEvery and speed, whatever their faults. */
+function tableOf(recorded: readonly Measured[]): string {
   const runs = new Map<string, Row[]>();
-  for (const { compress, rows } of inOrder) {
+  for (const { compress, rows } of recorded) {
     for (const row of rows) {
-      const flags = flagsOf(row, compress);
+      const flags = `--delivery ${row.delivery} --commit-every ${row.commitEvery} --compress ${compress}`;
       runs.set(flags, [...(runs.get(flags) ?? []), row]);
     }
   }
-  const body = [...runs].map(([flags, same]) => tableRow([`\`${flags}\``, ...cellsOf(same)]));
+  const body = [...runs].map(([flags, same]) => tableRow([`\`${flags}\``, ...cellsOf(same)])).toSorted();
   return `${[tableRow(COLUMNS), tableRow(COLUMNS.map(() => '---')), ...body].join('\n')}\n`;
-}
-
-function flagsOf({ length, mode, delivery, commitEvery, sink, nemeses }: Row, compress: number): string {
-  return [
-    ...(compress === 1 ? [] : [`--compress ${compress}`]),
-    ...(mode === 'none' ? [] : [`--mode ${mode}`]),
-    ...(nemeses.length === 0 ? [] : [`--nemesis ${mode === 'none' ? 'each' : nemeses.join(',')}`]),
-    ...(delivery === 'at-least-once' ? [] : [`--delivery ${delivery}`]),
-    ...(commitEvery === 1 ? [] : [`--commit-every ${commitEvery}`]),
-    `--sink ${sink}`,
-    ...(commitEvery === 1 ? [] : [`--lengths ${length}`]),
-  ].join(' ');
 }
 
 function cellsOf(rows: readonly Row[]): string[] {

@@ -1,6 +1,6 @@
 /**
  * Runs the chaos test with many seeds, records each run in docs/chaos.json, and writes the table of
- * docs/internals/chaos.md.
+ * docs/internals/measurements.md.
  *
  *   tsx test/proof/chaos.ts [--seeds 5] [--lengths 1000,5000,10000,50000] [--compress 10] [--at-once 2] [--resume]
  *                           [--only TITLE] [--real-time] [--page]
@@ -26,7 +26,6 @@ import {
   judged,
   type Measured,
   openTasks,
-  type Part,
   pageWith,
   partsOf,
   SETTINGS_DEFAULT,
@@ -35,7 +34,7 @@ import {
 } from './chaos-page.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const PAGE = fileURLToPath(new URL('../../docs/internals/chaos.md', import.meta.url));
+const PAGE = fileURLToPath(new URL('../../docs/internals/measurements.md', import.meta.url));
 const ROWS = fileURLToPath(new URL('../../docs/chaos.json', import.meta.url));
 /** `polaris chaos` exits with 0 or 1 after it has counted, and with another code if the run itself failed. */
 const EXIT_BROKEN = 1;
@@ -70,9 +69,8 @@ async function measureAll(options: {
   readonly tasks: readonly Task[];
   readonly atOnce: number;
   readonly all: Measured[];
-  readonly parts: readonly Part[];
 }): Promise<string[]> {
-  const { tasks, atOnce, all, parts } = options;
+  const { tasks, atOnce, all } = options;
   const commit = execFileSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: ROOT, encoding: 'utf8' }).trim();
   const machine = `${cpus().length} cores (${cpus()[0]?.model.trim() ?? 'unknown'}), Node ${process.version}`;
   const uncounted: string[] = [];
@@ -85,13 +83,13 @@ async function measureAll(options: {
       return;
     }
     writeFileSync(ROWS, `${JSON.stringify(all)}\n`);
-    writePage(all, parts);
+    writePage(all);
   });
   return uncounted;
 }
 
-function writePage(all: readonly Measured[], parts: readonly Part[]): void {
-  writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), all, parts));
+function writePage(all: readonly Measured[]): void {
+  writeFileSync(PAGE, pageWith(readFileSync(PAGE, 'utf8'), all));
 }
 
 async function main(): Promise<number> {
@@ -117,9 +115,9 @@ async function main(): Promise<number> {
   const all: Measured[] = isResumed && existsSync(ROWS) ? JSON.parse(readFileSync(ROWS, 'utf8')) : [];
   const wanted = { parts, recorded: all, seeds: Number(values.seeds), only, realTime: values['real-time'] };
   const tasks = values.page ? [] : openTasks(wanted);
-  const uncounted = await measureAll({ tasks, atOnce: Number(values['at-once']), all, parts });
+  const uncounted = await measureAll({ tasks, atOnce: Number(values['at-once']), all });
   // Even without new runs: the rest of the page may have changed.
-  if (all.length > 0) writePage(all, parts);
+  if (all.length > 0) writePage(all);
   const broken = all.flatMap(brokenLines);
   for (const line of [...broken, ...uncounted]) process.stdout.write(`${line}\n`);
   process.stdout.write(`${summaryOf(all)}\n`);

@@ -1,6 +1,6 @@
 /**
  * `npx tsx test/silence/main.ts [KIND…]`: runs each kind of job with each voter silent, as after a loss of power, and
- * with that voter killed. It prints the table of docs/internals/chaos.md, and needs a build.
+ * with that voter killed. It prints the figures of docs/internals/measurements.md, and needs a build.
  *
  * The exit code is 1 if a result is wrong, or if silence delays a job by more than DELAY_SECONDS_MAX.
  */

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { must } from '../../src/base/assert.ts';
 
-const GUIDE = fileURLToPath(new URL('../../docs/extend/runners.md', import.meta.url));
+const GUIDE = fileURLToPath(new URL('../../docs/extend/clients.md', import.meta.url));
 /** These versions of the guide's `work` and `run` read input rows and emit a result. */
 const FOR_ROWS = fileURLToPath(new URL('python-worker-rows.txt', import.meta.url));
 

@@ -1,5 +1,5 @@
 /**
- * `npm run screenshots`: renews the picture of docs/cluster/monitoring.md, from a cluster of real processes.
+ * `npm run screenshots`: renews the picture of README.md, from a cluster of real processes.
  */
 import '../support/no-cloud.ts';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -4,7 +4,7 @@
  */
 
 const PLACEHOLDER = /\{secret\.([^{}]+)\}/g;
-const ADVICE = 'Only {secret.NAME} in a value of env is replaced: docs/cluster/secrets.md';
+const ADVICE = 'Only {secret.NAME} in a value of env is replaced: docs/cluster/access.md#secrets';
 
 /** The names in order, with repetitions. */
 export function secretNames(text: string): readonly string[] {

@@ -1,5 +1,5 @@
 /**
- * RunnerProtocol: a runner's side of the HTTP protocol (docs/extend/runners.md), as a pure state machine.
+ * RunnerProtocol: a runner's side of the HTTP protocol (docs/extend/clients.md#runners), as a pure state machine.
  *
  * Its `leases` decide which tasks run; this part turns what they need into requests, and answers into instructions. The
  * driver sends `takeCalls()`, calls `answered` or `failed` of each one once, and `tick()` after `nextTickMs()`. After

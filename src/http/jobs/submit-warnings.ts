@@ -30,7 +30,7 @@ type Warned = { readonly warnings?: readonly string[] };
 const FIELDS_SHOWN = 3;
 const PATH_CHARACTERS_SHOWN = 80;
 const ADVICE =
-  'The log and backups keep it in clear; put it on the workers and write {secret.NAME}: docs/cluster/secrets.md';
+  'The log and backups keep it in clear; put it on the workers and write {secret.NAME}: docs/cluster/access.md#secrets';
 
 /** Returns the `warnings` field of a response. `more` holds the leader's warnings, and duplicates are removed. */
 export function submitWarnings(context: HttpContext, job: CheckedJob, more: readonly string[] = []): Warned {

@@ -14,7 +14,7 @@
  *   configuration.ts, confchange.ts, quorum.ts   members, membership changes, majorities
  *   trace.ts            names of trace events
  *
- * Each node uses a configuration from the moment it applies it (docs/internals/raft.md). A change is proposed only
+ * Each node uses a configuration from the moment it applies it (docs/internals/design.md). A change is proposed only
  * after the previous one was applied, so a node that has a change in its log knows that the previous one is committed.
  * A node campaigns only after it has applied everything it knows to be committed. A candidate's configuration is thus
  * at most one change behind its own log, and quorums of adjacent configurations share a voter.

@@ -1,6 +1,6 @@
 /**
  * Membership changes: §6 of the paper and chapter 4 of the thesis. Here a configuration takes effect when it is applied
- * (docs/internals/raft.md).
+ * (docs/internals/design.md).
  */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/base/types.ts';
