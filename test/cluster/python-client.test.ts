@@ -17,7 +17,7 @@ import { barePython } from '../support/python-interpreter.ts';
 import { nightly } from '../support/tiers.ts';
 import { shareCluster, voters } from './harness.ts';
 
-const GUIDE = ['reference/maps', 'extend/clients']
+const GUIDE = ['reference/sdk', 'extend/clients']
   .map((name) => readFileSync(join(import.meta.dirname, `../../docs/${name}.md`), 'utf8'))
   .join('');
 

@@ -69,7 +69,7 @@ export class S3Bucket {
     return new S3Bucket(await S3Connection.open(settings), settings);
   }
 
-  /** All keys with this prefix, in order. */
+  /** All keys with this prefix, in order. Directory buckets cannot work, since they have no order and no `StartAfter`. */
   async *list(prefix: string): AsyncGenerator<string> {
     for (let after: Pick<ListObjectsV2Request, 'StartAfter' | 'ContinuationToken'> | null = {}; after !== null; ) {
       const command: ListObjectsV2Command = new ListObjectsV2Command({ Bucket: this.name, Prefix: prefix, ...after });
