@@ -18,6 +18,7 @@ export const UNBUNDLED = [
   'pg',
   'mysql2',
   'parquet-wasm',
+  'tsx',
 ];
 
 /** Left unbundled because user code imports it too, and `instanceof` fails for the data types of another copy. */

@@ -12,6 +12,7 @@ import { CODE_ENTRIES } from '../src/worker/jobhost/protocol/code-entries.ts';
 import { COMMON, UNBUNDLED, withoutUnused } from './build-options.ts';
 import { arrowFiles, PROVIDED_ENTRIES } from './build-provided.ts';
 import { bundle } from './bundle.ts';
+import { manifestOf } from './package-files.ts';
 import { withPlainExports } from './plain-exports.ts';
 
 const NO_REQUIRE = 'exports.createRequire = () => undefined;';
@@ -184,7 +185,12 @@ async function buildLaunchers(): Promise<void> {
       entryPoints: programs.map((out) => ({ in: 'bin/launcher.ts', out })),
       outdir: builtPath('bin'),
       format: 'cjs',
-      define: { PROVIDES_PACKAGES: String(providesPackages) },
+      // A Node.js that is too old must be able to parse the launcher, which then says so.
+      target: 'node12.22',
+      define: {
+        PROVIDES_PACKAGES: String(providesPackages),
+        SUPPORTED_NODE: JSON.stringify(manifestOf('.').engines?.node),
+      },
       banner: { js: '#!/usr/bin/env node' },
     });
   await launchers(['polaris', ...Object.keys(WORKER_MAINS)], false);

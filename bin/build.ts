@@ -9,6 +9,7 @@
 import { chmodSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { builtPath, PACKAGE_DIR } from '../src/base/system/package.ts';
 import { HOOKS_ENTRY } from '../src/worker/jobhost/loader/module-loader.ts';
+import { writeNoTsconfig } from '../src/worker/jobhost/loader/tsx.ts';
 import { describeBundled } from '../src/worker/jobhost/node/type-loader.ts';
 import { EMPTY_MODULE } from '../src/worker/jobhost/protocol/thread-data.ts';
 import { COMMON, SHARED_WITH_JOBS, UNBUNDLED, withoutUnused } from './build-options.ts';
@@ -86,5 +87,6 @@ await Promise.all([
 chmodSync(builtPath('bin/polaris.js'), 0o755);
 writeBundledLicences();
 writeFileSync(EMPTY_MODULE, 'export {};\n');
+writeNoTsconfig();
 await writeProvidedPackages();
 await describeBundled(builtPath('jobs'), `${PACKAGE_DIR}/jobs`);

@@ -9,6 +9,7 @@
  *
  * This file is built as CommonJS, like the files that it loads.
  */
+import './supported-node.ts';
 import {
   accessSync,
   constants,

@@ -9,6 +9,7 @@ interface Manifest {
   readonly name: string;
   readonly version: string;
   readonly license?: string;
+  readonly engines?: { readonly node: string };
   readonly dependencies?: object;
   readonly optionalDependencies?: object;
 }

@@ -41,6 +41,6 @@ function npm(command) {
 const isWanted = env['npm_command'] !== 'ci' && env['npm_config_ignore_scripts'] !== 'true';
 // After the inner install, npm runs this again.
 if (isWanted && !undoGlobalLink()) {
-  if (!existsSync('node_modules/tsx')) npm('ci --include=dev --prefix=. --no-audit --no-fund');
+  if (!existsSync('node_modules/typescript')) npm('ci --include=dev --prefix=. --no-audit --no-fund');
   npm('run build');
 }

@@ -17,12 +17,13 @@ const NEVER_LOADED = [
   /\/classic-level\/deps\//,
   // This is a second copy of the binary in @esbuild.
   /\/esbuild\/bin\//,
+  // Polaris calls only the API of tsx, and its command bundles further packages.
+  /\/tsx\/dist\/(cli|repl)\.mjs$/,
   // These are copies for browsers.
   /\/parquet-wasm\/(bundler|esm)\//,
 ];
 /**
- * The packages of DuckDB, esbuild and parquet-wasm lack the notices of the libraries that are compiled into their
- * binaries.
+ * The packages of DuckDB, esbuild, parquet-wasm and tsx lack the notices of the libraries that are compiled into them.
  */
 const EMBEDDED_LICENCES = 'bin/wheel/embedded-licences.txt';
 /**

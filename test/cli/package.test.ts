@@ -40,7 +40,7 @@ function prepare(command: string, more: Record<string, string> = {}): string {
 
 test('a clone is built, and gets its tools first if it lacks them', () => {
   expect(prepare('install')).toBe('ci\nrun\n');
-  mkdirSync(join(clone, 'node_modules/tsx'), { recursive: true });
+  mkdirSync(join(clone, 'node_modules/typescript'), { recursive: true });
   expect(prepare('pack')).toBe('run\n');
 });
 

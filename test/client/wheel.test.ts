@@ -101,7 +101,7 @@ describe('the wheel', nightly(needs('pip', 'portable Node.js')), () => {
       'about.py',
       `import importlib.metadata, polarisd
 text = importlib.metadata.distribution("polarisd").read_text("licenses/THIRD-PARTY-LICENSES")
-for words in "Node.js is licensed", "The LevelDB Authors", "DuckDB Foundation", "RE2 Authors", "Evan Wallace", "Go Authors", "= fastify", "= preact", "= @aws-sdk/client-s3":
+for words in "Node.js is licensed", "The LevelDB Authors", "DuckDB Foundation", "RE2 Authors", "Evan Wallace", "Go Authors", "= fastify", "= tsx", "= preact", "= @aws-sdk/client-s3":
     assert words in text, words
 print(polarisd.__version__)`,
     );
@@ -122,6 +122,16 @@ print(polarisd.__version__)`,
     expect(stderr).toContain('Verified: 640 of 640');
     const rows = await parquetReadObjects({ file: await asyncBufferFromFile(join(cwd, 'out.parquet')) });
     expect(rows).toEqual(IDS.map((id) => ({ id, vector: [id * id, 0.5] })));
+  });
+
+  test('a job type in TypeScript runs with the packages of the wheel', async () => {
+    mkdirSync(join(cwd, 'jobs/typed'), { recursive: true });
+    write(
+      'jobs/typed/index.ts',
+      `import { PolarisError, type TaskContext } from 'polarisd';
+      export class Typed { async work(task: TaskContext) { for await (const _ of task.points()) await task.emit({ name: PolarisError.name }); } }`,
+    );
+    expect((await sh('polaris run typed --jobs jobs --start 0 --end 1 -o csv')).stdout).toBe('name\nPolarisError\n');
   });
 
   test('polarisd.map continues after kill -9', async () => {

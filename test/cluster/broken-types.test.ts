@@ -12,18 +12,18 @@ const BROKEN_JOBS = fileURLToPath(new URL('./broken-jobs', import.meta.url));
 test('a job type that cannot be loaded is disabled alone, and its reason is in log, list and answer', async () => {
   const node = { id: 'n1', role: 'voter', slots: 1, flags: ['--jobs', BROKEN_JOBS] } as const;
   const fixture = await startCluster([node, worker('w1', 1)]);
-  const reason = expect.stringContaining('the package a-package-that-is-not-installed is missing');
+  const reason = expect.stringContaining("Cannot find package 'a-package-that-is-not-installed'");
   expect(await fixture.logged('n1', 'the reason', ({ jobType }) => jobType === 'missing')).toMatchObject({ reason });
 
   const { id } = await fixture.submit({ name: 'greeting', start: 0, end: 100 });
   expect(await fixture.finished(id)).toMatchObject({ state: 'done' });
 
   const { stdout } = await fixture.polaris(['worker', 'list']);
-  expect(stdout).toMatch(/^n1 cannot load missing: index\.js:1: the package /m);
+  expect(stdout).toMatch(/^n1 cannot load missing: index\.js: Cannot find package /m);
   const submitted = await fixture.polaris(['job', 'submit', 'missing', '--start', '0', '--end', '9'], ['n1']);
   expect(submitted).toMatchObject({
     exit: 2,
-    stderr: expect.stringContaining('n1 cannot load it: index.js:1: the package '),
+    stderr: expect.stringContaining('n1 cannot load it: index.js: Cannot find package '),
   });
 });
 

@@ -55,7 +55,7 @@ export interface WatchedTypes {
   readonly directory: string;
   /** The state of the files when the nodes started. */
   readonly files: TypeFiles;
-  /** The directory of the snapshots of the node that restarts first. */
+  /** The directory with the import lists of the node that restarts first. */
   readonly compiledDir: string;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Compiles job code into one module. Callers differ only in their plugins, which decide what becomes part of the
- * module: sent code carries its packages, and those of a local function or an installed type stay where they are.
+ * module: sent code carries its packages, and those of a local function stay where they are.
  */
 import { join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -15,7 +15,7 @@ export const OUTPUT = 'polaris-bundle.ts.mjs';
 export const OF_THE_WORKER = ['polarisd', 'apache-arrow'];
 
 /** Resolves packages as Node.js does: no conditions of bundlers, and no sources instead of built files. */
-export const RESOLVES_AS_NODE = { platform: 'node', conditions: [], mainFields: ['main'] } satisfies BuildOptions;
+const RESOLVES_AS_NODE = { platform: 'node', conditions: ['module-sync'], mainFields: ['main'] } satisfies BuildOptions;
 
 const OPTIONS = {
   ...RESOLVES_AS_NODE,
@@ -44,7 +44,7 @@ export interface Built {
   readonly metafile: Metafile;
 }
 
-export type Compiler = typeof import('esbuild');
+type Compiler = typeof import('esbuild');
 
 let compiler: Promise<Compiler> | null = null;
 let userCount = 0;
@@ -105,7 +105,16 @@ export async function compile(options: CompileOptions): Promise<Built> {
       outputFiles.find(({ path }) => path === join(root, name)),
       'a build has its outputs',
     ).text;
-  return { code: textOf(OUTPUT), map: JSON.parse(textOf(`${OUTPUT}.map`)), metafile };
+  return { code: withModuleExports(textOf(OUTPUT)), map: JSON.parse(textOf(`${OUTPUT}.map`)), metafile };
+}
+
+/**
+ * Lets `require` of an ES module give its export `module.exports`, as Node.js does and the bundler does not. Packages with
+ * the condition `module-sync` rely on it. Other code keeps its text, and so its version.
+ */
+function withModuleExports(code: string): string {
+  if (!code.includes('"module.exports": () =>')) return code;
+  return code.replace(/^var __toCommonJS\d* = \((\w+)\) =>/m, '$& "module.exports" in $1 ? $1["module.exports"] :');
 }
 
 export function compileSource(contents: string, options: CompileOptions): Promise<Built> {
@@ -138,7 +147,7 @@ export function linkedModule(header: string, built: Built, root: string, nameOf:
 }
 
 /** Returns the last line of a module with this source map. */
-export function inlineMap(map: object): string {
+function inlineMap(map: object): string {
   return `${MAP_COMMENT}${Buffer.from(JSON.stringify(map)).toString('base64')}\n`;
 }
 

@@ -119,6 +119,13 @@ export function mayBeRequiredLater(module: Module, imports: readonly Import[]): 
   );
 }
 
+/** Returns the modules that the entry reaches without a computed path, and that no computed path leads to. */
+export function namedModules({ modules, imports }: Layout): Module[] {
+  const computed = new Set(imports.filter(({ kind }) => kind === 'computed').map(({ to }) => to));
+  for (const module of computed) for (const { from, to } of imports) if (from === module) computed.add(to);
+  return modules.filter((module, at) => at === 0 || !computed.has(module));
+}
+
 /** Returns the module, and all whose evaluation waits for it. */
 function importersOf(module: Module, imports: readonly Import[]): Set<Module> {
   const importers = new Set([module]);

@@ -1,5 +1,6 @@
 /**
- * Runs generated projects under Node.js or tsx, in this build and in the last release, and compares what they observe.
+ * Runs generated projects under Node.js or tsx and in this build, and compares what they observe. All use the Node.js
+ * that runs this file.
  *
  *   npm run projects -- [--seeds 50] [--from 1] [--batch 25]
  *
@@ -9,13 +10,9 @@ import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
-import { installRelease, LAST_RELEASE } from '../../proof/release.ts';
 import { findMismatches } from './oracle.ts';
 import { generateProject } from './project.ts';
 import { runInstalled, runReference } from './runners.ts';
-
-const RUNNERS = ['reference', 'release', 'build'] as const;
 
 const { values: flags } = parseArgs({
   options: {
@@ -24,9 +21,8 @@ const { values: flags } = parseArgs({
     batch: { type: 'string', default: '25' },
   },
 });
-const releaseTree = installRelease(LAST_RELEASE);
 const dir = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-projects-')));
-const ranCounts = { reference: 0, release: 0, build: 0 };
+let ranCount = 0;
 
 function print(text: string): void {
   process.stdout.write(`${text}\n`);
@@ -42,23 +38,22 @@ function integerOf(name: 'seeds' | 'from' | 'batch', min: number): number {
 async function checkBatch(from: number, count: number): Promise<number> {
   const projects = Array.from({ length: count }, (_, at) => generateProject(from + at));
   const batchDir = join(dir, String(from));
-  const [references, releases, builds] = await Promise.all([
+  const [references, builds] = await Promise.all([
     runReference(projects, join(batchDir, 'reference')),
-    runInstalled(projects, releaseTree, join(batchDir, 'release')),
-    runInstalled(projects, PACKAGE_DIR, join(batchDir, 'build')),
+    runInstalled(projects, join(batchDir, 'build')),
   ]);
   let agreeing = 0;
   for (const [at, { seed, layout }] of projects.entries()) {
-    const outcomes = { reference: references[at]!, release: releases[at]!, build: builds[at]! };
-    for (const runner of RUNNERS) if (outcomes[runner].kind === 'ran') ranCounts[runner]++;
+    const outcomes = { reference: references[at]!, build: builds[at]! };
+    if (outcomes.build.kind === 'ran') ranCount++;
     writeFileSync(join(batchDir, `${layout.name}.json`), JSON.stringify(outcomes, null, 2));
-    const mismatches = findMismatches(layout, outcomes);
+    const mismatches = findMismatches(outcomes.reference, outcomes.build);
     if (mismatches.length === 0) {
       agreeing++;
       continue;
     }
-    print(`seed ${seed} (${RUNNERS.map((runner) => `${runner} ${outcomes[runner].kind}`).join(', ')})`);
-    for (const { field, message } of mismatches) print(`  ${field}: ${message}`);
+    print(`seed ${seed}`);
+    for (const mismatch of mismatches) print(`  ${mismatch}`);
     print(`  project: ${join(batchDir, 'build', layout.name)}`);
     print(`  replay: npm run projects -- --from ${seed} --seeds 1`);
   }
@@ -72,8 +67,9 @@ let agreeing = 0;
 for (let played = 0; played < total; played += batchSize) {
   const count = Math.min(batchSize, total - played);
   agreeing += await checkBatch(from + played, count);
-  const ran = RUNNERS.map((runner) => `${runner} ${ranCounts[runner]}`).join(', ');
-  print(`${agreeing} of ${played + count} projects have no mismatch (ran: ${ran})`);
+  print(
+    `${agreeing} of ${played + count} projects have no mismatch on Node.js ${process.versions.node} (${ranCount} ran)`,
+  );
 }
 if (agreeing === total) {
   rmSync(dir, { recursive: true, force: true });

@@ -7,19 +7,25 @@ import { hasRequire, type Import, type Layout, type Module, mayAwait, mayBeRequi
 import { type Package, VARIABLE } from './packages.ts';
 import { recordEvaluation, SEEN, Source } from './source.ts';
 
-/** The value of a field whose probe has thrown starts with this text. */
-export const THROWN = 'throws ';
 export const JSON_FILE = 'data.json';
 
 const EXPORTS = ['label', 'bump', 'count', 'token', 'Item'];
 
-/** A probe may load modules, whose probes the loop then reaches too. */
+/**
+ * A probe may load modules, whose probes the loop then reaches too. Errors name paths below the project.
+ *
+ * Under tsx on Node.js 20, a `.cts` file cannot require an ES module that has imports. Node.js throws, and goes on linking
+ * that module without a sign of its end. The pause keeps the next probe from racing with it.
+ */
 const CLIENT = `class Client {
   async work(task) {
     const { order, probes } = ${SEEN};
     const fields = { 'order at load': [...new Set(order)] };
     for (const [field, probe] of probes) {
-      fields[field] = await probe().then((value) => value ?? null, (error) => '${THROWN}' + error.message);
+      fields[field] = await probe().then((value) => value ?? null, async ({ code, message }) => {
+        if (code === 'ERR_VM_MODULE_LINK_FAILURE') await new Promise((resolve) => setTimeout(resolve, 1000));
+        return 'throws ' + message.split('\\n')[0].replaceAll(/\\/[^\\s']*?\\/seed-\\d+\\//g, '');
+      });
     }
     fields['order after work'] = [...new Set(order)];
     for (const id of order.filter((id) => /^(index|m\\d)$/.test(id))) {
@@ -138,7 +144,7 @@ function addImport(source: Source, one: Import, layout: Layout, prng: Prng): voi
   source.probe('instance', to.id, `${prefix}token.valueOf() === ${SEEN}.${to.id}`);
   if (to.syntax === 'esm') source.probe('binding', to.id, `${prefix}bump() === ${prefix}count`);
   if (kind !== 'cyclic' || to.syntax !== 'esm') return;
-  // In a cycle, a function is hoisted. A constant is not yet initialized, which only a bundle tolerates.
+  // In a cycle, a function is hoisted. A constant is not yet initialized.
   if (prng.chance(0.3)) source.body.push(`${prefix}label();`);
   if (prng.chance(0.15)) source.body.push(`${SEEN}.early = ${prefix}token;`);
 }

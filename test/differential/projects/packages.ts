@@ -1,8 +1,5 @@
 /**
  * The packages that a generated project may have, and how its modules use them.
- *
- * tsx may compile a JavaScript file to CommonJS, and then accepts imports that Node.js rejects. JavaScript has to behave
- * as under Node.js, so only TypeScript files use such imports.
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { hasRequire } from './layout.ts';
@@ -77,6 +74,7 @@ export const PACKAGES: readonly Package[] = [
       source.probe('call', 'compiled.default()', 'compiled.default()');
       source.probe('call', 'compiled.named()', 'compiled.named()');
       source.probe('call', 'compiled by name', 'compiled_named()');
+      source.probe('call', 'compiled spread', 'Object.keys({ ...compiled })');
     },
   },
   {
@@ -98,6 +96,18 @@ export const PACKAGES: readonly Package[] = [
     use(source) {
       source.importNames('dual', ['build'], 'dual');
       source.probe(source.module.syntax === 'esm' ? 'dual' : 'call', 'build', 'dual_build()');
+    },
+  },
+  {
+    name: 'synced',
+    manifest: { exports: { 'module-sync': './index.mjs', default: './index.cjs' } },
+    files: {
+      'index.mjs': [recordEvaluation('synced'), 'let count = 0;', "export const next = () => 'esm ' + ++count;"],
+      'index.cjs': [recordEvaluation('synced'), 'let count = 0;', "exports.next = () => 'commonjs ' + ++count;"],
+    },
+    use(source) {
+      source.importNames('synced', ['next'], 'synced');
+      source.probe('instance', 'synced', 'synced_next()');
     },
   },
   {

@@ -4,7 +4,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { createPrng } from '../../../src/base/prng.ts';
-import { generateLayout, type Layout, pick } from './layout.ts';
+import { generateLayout, type Layout, namedModules, pick } from './layout.ts';
 import { generateModule, JSON_FILE } from './module-code.ts';
 import { PACKAGES, type Package } from './packages.ts';
 
@@ -21,8 +21,10 @@ export function generateProject(seed: number): Project {
   const prng = createPrng(seed);
   const layout = generateLayout(`seed-${seed}`, prng.fork());
   const packages = PACKAGES.filter(({ isWorkspace }) => prng.chance(0.5) && (layout.isTypeScript || !isWorkspace));
-  const sdk = prng.chance(0.2) ? pick(prng, ['linked', 'absent'] as const) : 'unused';
-  const sdkUser = sdk === 'unused' ? null : pick(prng, layout.modules);
+  const sdk = prng.chance(0.3) ? pick(prng, ['linked', 'absent'] as const) : 'unused';
+  // A node provides `polarisd` to JavaScript only if it can see the import at its start.
+  const users = sdk === 'absent' && !layout.isTypeScript ? namedModules(layout) : layout.modules;
+  const sdkUser = sdk === 'unused' ? null : pick(prng, users);
   const files = Object.fromEntries([
     ['package.json', JSON.stringify({ name: layout.name, type: layout.packageType })],
     [`${layout.libFolder}/${JSON_FILE}`, JSON.stringify({ sizes: [1, 2] })],

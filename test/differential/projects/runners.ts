@@ -1,6 +1,6 @@
 /**
  * Runs generated projects under the reference, or installed on a real node. Each runner writes its own copy of the
- * projects, in which `polarisd` links to the checkout under test.
+ * projects, in which `polarisd` links to this checkout.
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,6 @@ import { promisify } from 'node:util';
 import { LocalCluster } from '../../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
-import { programOf } from '../../proof/release.ts';
 import type { Outcome } from './oracle.ts';
 import { type Project, writeProject } from './project.ts';
 
@@ -49,18 +48,17 @@ export async function runReference(projects: readonly Project[], dir: string): P
   return outcomes;
 }
 
-/** Runs all projects on one node of the built checkout `tree`. */
-export async function runInstalled(projects: readonly Project[], tree: string, dir: string): Promise<Outcome[]> {
+/** Runs all projects on one node of this build. */
+export async function runInstalled(projects: readonly Project[], dir: string): Promise<Outcome[]> {
   const jobsDir = join(dir, 'jobs');
   mkdirSync(jobsDir, { recursive: true });
   for (const project of projects) {
     const { name } = project.layout;
-    const root = writeProject(project, dir, project.sdk === 'linked' ? tree : null);
+    const root = writeProject(project, dir, project.sdk === 'linked' ? PACKAGE_DIR : null);
     symlinkSync(join(root, 'jobs', name), join(jobsDir, name));
   }
   const cluster = await LocalCluster.create({
     dir,
-    program: programOf(tree),
     nodes: [{ id: NODE, role: 'voter', slots: 1 }],
     flags: ['--jobs', jobsDir, '--session-ttl-ms', String(SESSION_TTL_MS)],
   });

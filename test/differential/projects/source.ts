@@ -7,8 +7,8 @@
  */
 import type { Module } from './layout.ts';
 
-/** The first word of a field's name. The oracle has rules for some kinds. */
-export type FieldKind =
+/** The first word of a field's name. */
+type FieldKind =
   | 'order'
   | 'variable'
   | 'name'

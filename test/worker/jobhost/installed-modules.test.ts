@@ -1,9 +1,9 @@
 // @module-tag process
 /** How the modules of an installed job type load, what its version covers, and what a deploy does to a running node. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
 import { editedImports } from '../../../src/cli/node/dev-types.ts';
 import { archiveCode } from '../../../src/client/code/archive-code.ts';
@@ -35,24 +35,24 @@ class Project {
     }
   }
 
-  async load() {
+  async load(listsLateImports = false) {
     const { compiledDir } = this;
     const { types, broken } = await loadTypes({
       bundledDir: BUNDLED_DIR,
       userDir: join(this.root, 'jobs'),
       compiledDir,
+      listsLateImports,
     });
     expect(broken).toEqual([]);
     return { types, info: types.get('t')!.info };
   }
 
   /** Returns a function that runs a job, and gives its logged value or its error. */
-  async start() {
-    const { types, info } = await this.load();
+  async start({ isLocal = false } = {}) {
+    const { types, info } = await this.load(isLocal);
     const bench = new Bench(types, true, 1);
     onTestFinished(() => bench.close());
-    const run = async (): Promise<string> => {
-      const job = `job-${++this.#jobs}`;
+    const run = async (job = `job-${++this.#jobs}`): Promise<string> => {
       const { ending, error, setUp } = await bench.ending(bench.run('t', { job }));
       if (ending !== 'complete') return `${setUp ?? ending}: ${error.replaceAll(`${this.root}/`, '')}`;
       return bench.when((event) =>
@@ -65,12 +65,18 @@ class Project {
 
 const COMPILED_PACKAGE = {
   'node_modules/compiled/index.js':
-    "Object.defineProperty(exports, '__esModule', { value: true }); exports.default = () => 'called'; exports.named = 7;",
+    "Object.defineProperty(exports, '__esModule', { value: true }); exports.default = { retries: 3 }; exports.named = 7;",
 };
 const DUAL_PACKAGE = {
   'node_modules/dual/package.json': '{"exports":{"import":"./es.mjs","require":"./old.cjs"}}',
   'node_modules/dual/es.mjs': "export const build = 'es';",
   'node_modules/dual/old.cjs': "exports.build = 'old';",
+};
+const SYNCED_PACKAGE = {
+  'node_modules/money/package.json': '{"exports":{"module-sync":"./index.mjs","default":"./index.cjs"}}',
+  'node_modules/money/index.mjs': 'export const rates = new Map();',
+  'node_modules/money/index.cjs': 'exports.rates = new Map();',
+  'node_modules/euro/index.js': 'require("money").rates.set("EUR", 2);',
 };
 const TOOLBELT = { 'node_modules/toolbelt/index.js': 'module.exports = Object.fromEntries([["one", 1]]);' };
 
@@ -86,17 +92,16 @@ test.each<[string, Files, string]>([
     '19',
   ],
   [
-    'classes keep their names, and a function can run from its text',
+    'classes keep their names',
     {
       'jobs/t/index.ts': `import { A as Other } from './a'; class A { static of = () => new A(); }
-        const outer = () => { const inner = () => 1; return inner.name; };
-        ${logging("[A.name, Other.name, new Function('return ' + outer)()()]")}`,
+        ${logging('[A.name, Other.name]')}`,
       'jobs/t/a.ts': 'export class A {}',
     },
-    'A,A,inner',
+    'A,A',
   ],
   [
-    'TypeScript that needs CommonJS runs as under tsx',
+    'TypeScript outside a package of the type module runs as CommonJS',
     {
       ...TOOLBELT,
       ...DUAL_PACKAGE,
@@ -109,24 +114,38 @@ test.each<[string, Files, string]>([
     '1,old,false',
   ],
   [
-    'TypeScript that also loads as ES modules gets their packages, and both readings of a default import',
-    {
-      ...TOOLBELT,
-      ...DUAL_PACKAGE,
-      ...COMPILED_PACKAGE,
-      'jobs/t/index.ts': `import * as tools from 'toolbelt'; import { build } from 'dual'; import x from 'compiled';
-        ${logging('[tools.one, build, x(), x.default(), x.named]')}`,
-    },
-    '1,es,called,called,7',
+    'a default import of a compiled package is its default export',
+    { ...COMPILED_PACKAGE, 'jobs/t/index.ts': `import x from 'compiled'; ${logging('Object.entries({ ...x })')}` },
+    'retries,3',
   ],
   [
-    'a script and a source in one folder get their own builds of a package',
+    'a package with the condition module-sync loads once',
+    { ...SYNCED_PACKAGE, 'jobs/t/index.ts': `import { rates } from 'money'; import 'euro'; ${logging('[...rates]')}` },
+    'EUR,2',
+  ],
+  [
+    'a class may be the default export of CommonJS',
+    { 'jobs/t/index.ts': logging('typeof module').replace('export', 'export default') },
+    'object',
+  ],
+  [
+    'a class may be assigned to the exports',
+    { 'jobs/t/index.ts': `${logging('1').replace('export ', '')} export = { Client };` },
+    '1',
+  ],
+  [
+    'JavaScript may import TypeScript',
     {
-      ...DUAL_PACKAGE,
-      'jobs/t/index.ts': `import { old } from './old.cjs'; import { build } from 'dual'; ${logging('[old, build]')}`,
-      'jobs/t/old.cjs': "exports.old = require('dual').build;",
+      ...MODULES,
+      'jobs/t/index.js': logging("(await import('./a.ts')).A.one"),
+      'jobs/t/a.ts': 'export enum A { one = 1 }',
     },
-    'old,es',
+    '1',
+  ],
+  [
+    'a tsconfig.json that cannot be read is ignored, as by tsx',
+    { 'tsconfig.json': '{"extends":"@tsconfig/not-installed"}', 'jobs/t/index.ts': logging('1') },
+    '1',
   ],
   [
     'a required ES module imports a package of the worker',
@@ -136,41 +155,6 @@ test.each<[string, Files, string]>([
       'jobs/t/b.mjs': "export { PolarisError } from 'polarisd';",
     },
     'PolarisError',
-  ],
-  [
-    'a default import works both ways in the files that tsx runs as CommonJS, if the entry is an ES module',
-    {
-      ...MODULES,
-      ...COMPILED_PACKAGE,
-      ...TOOLBELT,
-      'jobs/t/index.ts': `import x from 'compiled'; import { a } from './a.cjs'; import { b } from '../../lib/b.js';
-        ${logging('[typeof x, a, b]')}`,
-      'jobs/t/a.cts': "import x, { named } from 'compiled'; export const a = [x(), x.default(), x.named, named];",
-      'lib/package.json': '{}',
-      'lib/b.ts': `import { default as x } from 'compiled'; import belt from 'toolbelt'; import two from 'untyped';
-        export const b = [x(), belt.one, two];`,
-      'node_modules/untyped/index.js': 'export default 2;',
-    },
-    'object,called,called,7,7,called,1,2',
-  ],
-  [
-    'an ES module that does not call a default import can list its exports',
-    { ...COMPILED_PACKAGE, 'jobs/t/index.ts': `import x from 'compiled'; await 0; ${logging('Object.keys(x)')}` },
-    'default,named',
-  ],
-  [
-    'top-level await works without a package type',
-    { 'jobs/t/index.ts': `const a = await __filename.endsWith('index.ts'); ${logging("[a, require('path').sep]")}` },
-    'true,/',
-  ],
-  [
-    'import() shares the instance and the variables of a required source',
-    {
-      'jobs/t/index.ts': `import { count } from './state'; const name = ['.', 'state'].join('/');
-        ${logging('await import(name).then((state) => [state.add(), state.count, count])')}`,
-      'jobs/t/state.ts': 'export let count = 0; export const add = () => ++count;',
-    },
-    '1,1,1',
   ],
   [
     'a package loads a source by its path, and that source an alias',
@@ -192,7 +176,7 @@ test.each<[string, Files, string]>([
       'jobs/t/index.ts': `import { a } from './a.js'; import all, { b } from './b.json'; ${logging('[a, b, all.b]')}`,
       'jobs/t/a.ts': "export const a = 'new';",
       'jobs/t/a.js': "export const a = 'stale';",
-      'jobs/t/b.json': '\ufeff{"b": 2}',
+      'jobs/t/b.json': '{"b": 2}',
     },
     'new,2,2',
   ],
@@ -201,90 +185,52 @@ test.each<[string, Files, string]>([
   expect([await run(), info.warning]).toEqual([expected, undefined]);
 });
 
-describe('the keys of a default import of a compiled package', () => {
-  const THEMES = {
-    'node_modules/theme/index.js': "exports.__esModule = true; exports.default = { ink: 'red' };",
-    'node_modules/themes/index.js': "exports.__esModule = true; exports.default = { ink: 'red' }; exports.dark = 1;",
-    'node_modules/statics/index.js':
-      'exports.__esModule = true; exports.default = class { static size = 2; }; exports.named = 1;',
-  };
-  const AMBIGUOUS = expect.stringMatching(/index.ts passes on its default import of "\w+".*\.default/);
-
-  test.each([
-    ['compiled', 'Object.keys(x)', 'default,named', undefined],
-    ['compiled', '({ ...x }).named', '7', undefined],
-    ['compiled', '[[x].map(Object.keys), [1].map(x)]', 'default,named,called', undefined],
-    ['statics', '[x].map(Object.keys)', '__esModule,default,named', AMBIGUOUS],
-    ['themes', '[[x].map(Object.keys), x.dark]', '__esModule,default,dark,1', AMBIGUOUS],
-    ['themes', '[[x].map(Object.keys), x.ink]', 'ink,red', undefined],
-    ['themes', "[[x].map(Object.keys), x.optional ?? 'none']", '__esModule,default,dark,none', AMBIGUOUS],
-    ['themes', '(() => { const { ink, dark: d } = x; return [ink, d]; })()', 'red,1', undefined],
-    ['themes', '(() => { const { dark, ...rest } = x; return Object.keys(rest); })()', '__esModule,default', AMBIGUOUS],
-    ['themes', 'Object.assign({}, x).dark', '1', AMBIGUOUS],
-    ['themes', "(() => { for (const key in x) if (key === 'dark') return key; })()", 'dark', AMBIGUOUS],
-    ['themes', 'JSON.stringify(x)', '{"__esModule":true,"default":{"ink":"red"},"dark":1}', AMBIGUOUS],
-    ['themes', 'Object.keys(x.default)', 'ink', undefined],
-    ['themes', '(x.default ?? x).ink', 'red', undefined],
-    ['themes', '[...x.ink]', 'r,e,d', undefined],
-    ['theme', 'Object.keys(x)', 'ink', undefined],
-    ['theme', '[Object.keys(x), x.default.ink]', '__esModule,default,red', undefined],
-    ['compiled', '[x(), Object.keys(x).length]', 'called,0', undefined],
-    ['compiled', "[typeof x === 'function' ? x() : x.default(), Object.keys(x)]", 'called,default,named', undefined],
-    [
-      'statics',
-      "[(typeof x === 'function' ? new x() : new x.default()) instanceof x.default, x.named]",
-      'true,1',
-      undefined,
-    ],
-    ['toolbelt', 'Object.keys(x)', 'one', undefined],
-  ])('%s: %s', async (name, expression, expected, warning) => {
-    const index = `import x from '${name}'; ${logging(expression)}`;
-    const project = new Project({ ...COMPILED_PACKAGE, ...THEMES, ...TOOLBELT, 'jobs/t/index.ts': index });
-    const { run, info } = await project.start();
-    expect([await run(), info.warning]).toEqual([expected, warning]);
+test('the nearest tsconfig.json applies, and never that of the working directory', async () => {
+  const fields = logging('Object.keys(new (class { declared?: number; set = 1 })())');
+  const config = (isDefined: boolean) => JSON.stringify({ compilerOptions: { useDefineForClassFields: isDefined } });
+  const project = new Project({
+    'jobs/t/index.ts': fields,
+    'work/tsconfig.json': '{"compilerOptions":{"useDefineForClassFields":false},"include":["../**/*"]}',
   });
+  const before = process.cwd();
+  process.chdir(join(project.root, 'work'));
+  onTestFinished(() => process.chdir(before));
+  expect(await (await project.start()).run()).toBe('declared,set');
+  project.write({ 'tsconfig.json': config(true), 'jobs/tsconfig.json': config(false) });
+  expect(await (await project.start()).run()).toBe('set');
 });
 
-test('a cycle that reads a variable too early still loads, as a bundle with a warning', async () => {
-  const { run, info } = await new Project({
-    'jobs/t/index.ts': `import { a } from './a';
-      ${logging("[a, await import(['.', 'b.ts'].join('/')).catch((error) => /second time/.test(error))]")}`,
-    'jobs/t/a.ts': "import { b } from './b'; export const a = 'a' + b.length;",
-    'jobs/t/b.ts': "import { a } from './a'; export const b = [a];",
-  }).start();
-  expect([await run(), info.warning]).toEqual(['a1,true', expect.stringContaining('runs as one bundle')]);
+test.each([MODULES, {}])('with %j, tsx caches in a private folder, and job code keeps its TMPDIR', async (manifest) => {
+  const shared = testDirectory();
+  const project = new Project({
+    ...manifest,
+    'jobs/t/index.ts': logging('[process.env.TMPDIR, process.env.TSX_TSCONFIG_PATH]'),
+  });
+  vi.stubEnv('TMPDIR', shared);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect(await (await project.start()).run()).toBe(`${shared},`);
+  const cache = join(project.compiledDir, 'cache');
+  expect(statSync(cache).mode & 0o777).toBe(0o700);
+  expect(readdirSync(join(cache, `tsx-${process.geteuid?.()}`))).not.toEqual([]);
+  expect(readdirSync(shared).filter((name) => name.startsWith('tsx'))).toEqual([]);
 });
 
-test('so does such a cycle in JavaScript, if Node.js rejects one of its imports', async () => {
-  const { run, info } = await new Project({
-    ...MODULES,
-    'jobs/t/index.js': `import { a } from './a'; ${logging('a')}`,
-    'jobs/t/a.js': "import { b } from './b.js'; export const a = 'a' + b.length;",
-    'jobs/t/b.js': "import { a } from './a.js'; export const b = [a];",
-  }).start();
-  expect([await run(), info.warning]).toEqual(['a1', expect.stringContaining('runs as one bundle')]);
+test('a module that fails is imported once, and its own error is the reason', async () => {
+  const { root, compiledDir } = new Project({
+    'jobs/t/index.ts': `import { writeFileSync } from 'node:fs'; import x from 'compiled';
+      writeFileSync(\`\${__dirname}/../../runs/\${process.pid}\`, '');
+      x.default.retries;`,
+    'runs/.keep': '',
+    ...COMPILED_PACKAGE,
+  });
+  const { broken } = await loadTypes({ bundledDir: BUNDLED_DIR, userDir: join(root, 'jobs'), compiledDir });
+  expect(broken[0]?.reason).toBe("index.ts:3: Cannot read properties of undefined (reading 'retries')");
+  expect(readdirSync(join(root, 'runs'))).toEqual(['.keep', expect.any(String)]);
 });
 
-test('a source that is imported and required stays one module, with live bindings', async () => {
-  const { run } = await new Project({
-    ...MODULES,
-    'jobs/t/index.ts': `import { count } from './a'; require('./a').add();
-      ${logging("[require(['.', 'b.mjs'].join('/')).add(), count]")}`,
-    'jobs/t/b.mjs': "export * from './a.ts';",
-    'jobs/t/a.ts': 'export let count = 0; export const add = () => ++count;',
-  }).start();
-  expect(await run()).toBe('2,2');
-});
-
-test('a module that is imported later sees the assignments in a required source', async () => {
-  const { run } = await new Project({
-    ...MODULES,
-    'jobs/t/index.ts': `require('./a').add(); ${logging("(await import('./b')).read()")}`,
-    'jobs/t/a.ts': 'export let count = 0; export const add = () => ++count; export default 7;',
-    'jobs/t/b.ts': `import seven, { add,\n count as n } from './a'; import * as a from './a';
-      export const read = () => [add(), n, a.count, seven];`,
-  }).start();
-  expect(await run()).toBe('2,2,2,7');
+test('JavaScript that Node.js loads alone gets no hooks', async () => {
+  const { types } = await new Project({ ...MODULES, 'jobs/t/index.js': logging('1') }).load();
+  expect(types.get('t')?.snapshot).toBeUndefined();
 });
 
 test('a type that needs decorator metadata is told to use tsc', async () => {
@@ -300,6 +246,19 @@ test('sent TypeScript may compute an import of its sources, and ask for the main
     'handlers/card.ts': 'export const fee: number = require.main === module ? 1 : 7;',
   });
   expect((await archiveCode(root)).manifest.description).toMatchObject({ commitEvery: 7 });
+});
+
+test('sent code gets the file of the condition module-sync, and its export module.exports', async () => {
+  const { root } = new Project({
+    ...SYNCED_PACKAGE,
+    'node_modules/money/index.cjs': 'exports.rates = { set() {}, get: () => 1 };',
+    'node_modules/three/package.json': '{"exports":{"module-sync":"./index.mjs","default":"./index.cjs"}}',
+    'node_modules/three/index.mjs': "const three = () => 3; export { three as 'module.exports' };",
+    'node_modules/three/index.cjs': 'module.exports = () => 1;',
+    'index.ts': `import { rates } from 'money'; import 'euro';
+      export class Client { static commitEvery = rates.get('EUR') * require('three')(); work() {} }`,
+  });
+  expect((await archiveCode(root)).manifest.description).toMatchObject({ commitEvery: 6 });
 });
 
 describe('the version', () => {
@@ -366,17 +325,6 @@ describe('the version', () => {
   });
 });
 
-test('an edit of an own script whose default import is called changes the version and the answer', async () => {
-  const script = (answer: number) => ({ 'own.cjs': `exports.__esModule = true; exports.default = () => ${answer};` });
-  const index = `import x from '../../own.cjs'; await 0; ${logging('x()')}`;
-  const project = new Project({ ...script(1), 'jobs/t/index.ts': index });
-  const before = await project.start();
-  expect(await before.run()).toBe('1');
-  project.write(script(2));
-  const after = await project.start();
-  expect([await after.run(), after.info.hash === before.info.hash]).toEqual(['2', false]);
-});
-
 describe('before a node restarts', () => {
   const release = (version: number, price: number, cents: string): Files => ({
     'node_modules/prices/package.json': `{"version":"${version}.0.0"}`,
@@ -384,34 +332,110 @@ describe('before a node restarts', () => {
     'src/cents.ts': `import { price } from 'prices'; export const cents = ${cents};`,
   });
   const [OLD, NEW] = [release(1, 5, 'price * 100'), release(2, 500, 'price')];
+  const CENTS = { 'jobs/t/index.ts': `import { cents } from '../../src/cents.js'; ${logging('cents')}` };
+  const refusalOf = (file: string): string =>
+    `transient: ${file} has changed since the node started: restart the node, or put the file back`;
 
-  test.each([MODULES, {}])('with %j, old sources never get the packages of their successor', async (manifest) => {
-    const index = `import { cents } from '../../src/cents.js'; ${logging('cents')}`;
-    const project = new Project({ ...manifest, ...OLD, 'jobs/t/index.ts': index });
-    const { run, bench } = await project.start();
-    rmSync(join(project.root, 'src/cents.ts'));
-    expect([await run(), await run()]).toEqual(['500', '500']);
-    expect(bench.warnings).toEqual([expect.stringMatching(/cents.ts has changed .*: its old code runs until/)]);
-    project.write(NEW);
-    expect(await run()).toMatch(/^transient: src\/cents.ts, together with node_modules\/prices.*restart the node/);
-    expect(await (await project.start()).run()).toBe('500');
-  });
+  test.each([MODULES, {}])(
+    'with %j, no task runs after an edit, even in a thread with the old code',
+    async (manifest) => {
+      const project = new Project({ ...manifest, ...OLD, ...CENTS });
+      const { run, bench } = await project.start();
+      expect(await run('first')).toBe('500');
+      project.write(NEW);
+      await expect.poll(() => run('first')).toBe(refusalOf('src/cents.ts'));
+      expect(await run()).toBe(refusalOf('src/cents.ts'));
+      expect(bench.warnings).toEqual([expect.stringContaining('cents.ts has changed')]);
+      project.write(OLD);
+      await expect.poll(() => run()).toBe('500');
+    },
+  );
 
-  test('a package alone may be upgraded, and a script elsewhere may be edited', async () => {
-    const index = `import { cents } from '../../src/cents'; import { fee } from '../../fee.cjs'; ${logging('cents + fee')}`;
-    const project = new Project({ ...OLD, 'jobs/t/index.ts': index, 'fee.cjs': 'exports.fee = 1;' });
-    const { run, bench } = await project.start();
-    project.write({ ...release(2, 6, 'price * 100'), 'fee.cjs': 'exports.fee = 2;' });
-    expect(await run()).toBe('602');
-    expect(bench.warnings).toEqual([expect.stringMatching(/fee.cjs has changed .*under the old version/)]);
-  });
-
-  test('a source with a computed path is refused if it is newer than the others', async () => {
-    const index = logging("(await import(['..', '..', 'late.js'].join('/'))).a");
-    const project = new Project({ 'jobs/t/index.ts': index, 'late.ts': 'export const a: number = 1;' });
+  test.each(['fee.cjs', 'fee.json', 'tsconfig.json', 'jobs/t/unused.ts'])('%s must stay too', async (file) => {
+    const index = `import '../../fee.cjs'; import '../../fee.json'; ${logging('1')}`;
+    const files = { 'fee.cjs': '', 'fee.json': '{}', 'tsconfig.json': '{}', 'jobs/t/unused.ts': '' };
+    const project = new Project({ ...files, 'jobs/t/index.ts': index });
     const { run } = await project.start();
-    expect(await run()).toBe('1');
-    project.write({ 'late.ts': readFileSync(join(project.root, 'late.ts'), 'utf8').replace('1', '2') });
-    expect(await run()).toMatch(/late.ts has changed since the node started/);
+    project.write({ [file]: '{ }' });
+    expect(await run()).toBe(refusalOf(file));
+  });
+
+  test('a package may be upgraded, and data may change', async () => {
+    const project = new Project({ ...OLD, ...CENTS, 'jobs/t/data.json': '1' });
+    const { run } = await project.start();
+    project.write({ ...release(2, 6, 'price * 100'), 'jobs/t/data.json': '2' });
+    expect(await run()).toBe('600');
+  });
+
+  test('a link to the next release leaves the node with its own', async () => {
+    const index = `import { a } from '../a.js'; ${logging('a')}`;
+    const filesOf = (name: string) => ({
+      [`${name}/t/index.js`]: index,
+      [`${name}/a.js`]: `export const a = '${name}';`,
+    });
+    const project = new Project({ ...MODULES, ...filesOf('old'), ...filesOf('new') });
+    const link = join(project.root, 'jobs');
+    symlinkSync('old', link);
+    const { run } = await project.start();
+    rmSync(link);
+    symlinkSync('new', link);
+    expect(await run()).toBe('old');
+  });
+
+  test.each([MODULES, {}])(
+    'with %j, TypeScript with a computed path must stay once it has loaded',
+    async (manifest) => {
+      const index = logging("(await import(['..', '..', 'late.ts'].join('/'))).a");
+      const project = new Project({ ...manifest, 'jobs/t/index.ts': index, 'late.ts': 'export const a = 1;' });
+      const { run } = await project.start();
+      expect(await run()).toBe('1');
+      project.write({ 'late.ts': 'export const a = 2;' });
+      expect(await run()).toBe(refusalOf('late.ts'));
+      expect(await (await project.start()).run()).toBe('2');
+    },
+  );
+
+  test('a script that each job writes and loads may differ', async () => {
+    const index = `import { writeFileSync } from 'node:fs'; const path = __dirname + '/../../made.js';
+      ${logging("(writeFileSync(path, 'module.exports = ' + JSON.stringify(task.job)), require(path))")}`;
+    const { run } = await new Project({ 'jobs/t/index.ts': index }).start();
+    expect([await run('one'), await run('two')]).toEqual(['one', 'two']);
+  });
+});
+
+describe('a local run', () => {
+  const FILES = {
+    ...MODULES,
+    'jobs/t/index.js': `import { a } from '../../a.js'; ${logging('a')}`,
+    'jobs/t/helper.py': '',
+    'a.js': 'export const a = 1;',
+  };
+
+  test('goes on after an edit in the threads that have the old code, and in no other', async () => {
+    const project = new Project(FILES);
+    const { run } = await project.start({ isLocal: true });
+    expect(await run('first')).toBe('1');
+    project.write({ 'a.js': 'export const a = 2;' });
+    expect(await run('first')).toBe('1');
+    expect(await run()).toBe('lasting: a.js has changed since the run started: restart the command');
+  });
+
+  test('ends after an edit of a script that a child process would read again', async () => {
+    const project = new Project(FILES);
+    const { run } = await project.start({ isLocal: true });
+    expect(await run('first')).toBe('1');
+    project.write({ 'jobs/t/helper.py': 'print(2)' });
+    await expect.poll(() => run('first')).toMatch(/^lasting: jobs.t.helper.py has changed/);
+  });
+
+  test.each([
+    ['mjs', "(await import('../../b.mjs')).b", 'export const b ='],
+    ['cjs', "require('../../b.cjs').b", 'exports.b ='],
+  ])('does not load a file.%s that is edited during a task', async (kind, lazy, declaration) => {
+    const edit = `require('fs').writeFileSync(__dirname + '/../../b.${kind}', '${declaration} 2;')`;
+    const index = `exports.Client = ${logging(`(${edit}, ${lazy})`).replace('export ', '')}`;
+    const project = new Project({ 'jobs/t/index.js': index, [`b.${kind}`]: `${declaration} 1;` });
+    const { run } = await project.start({ isLocal: true });
+    expect(await run()).toBe(`fail: b.${kind} has changed since the run started: restart the command`);
   });
 });

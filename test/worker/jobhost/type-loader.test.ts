@@ -135,7 +135,7 @@ describe('a directory of job types', () => {
       'index.js:1: it exports 2 classes with a work() method, A and B: ',
     ],
     ['throws', 'throw new Error("no database");', 'index.js:1: no database'],
-    ['syntax', 'export class {', 'index.js:1: Expected identifier but found'],
+    ['syntax', 'export class {', "index.js:1: Unexpected token '{'"],
     ['exits', 'process.exit(4);', 'loading it ended its process (exit 4)'],
     ['killed', 'process.kill(process.pid, "SIGKILL");', 'loading it ended its process (SIGKILL)'],
     ['kept', 'export class T { static deliveriesWhen = { "at-most-once": {} }; work() {} }', 'not "at-most-once"'],
@@ -153,7 +153,7 @@ describe('a directory of job types', () => {
     [
       'package',
       'import "none"; export class A { work() {} }',
-      'index.js:1: the package none is missing: run "npm install none" in ',
+      `index.js: Cannot find package 'none' imported from index.js: run "npm install none" in `,
     ],
     ['unsettled', 'await new Promise(() => {}); export class A { work() {} }', 'ended its process (exit 13)'],
   ])('an invalid type is disabled, with its folder and the reason: %s', async (name, source, reason) => {

@@ -1,5 +1,5 @@
 /**
- * Job types in TypeScript: compiled when they are loaded, with the packages and the lines of their sources.
+ * Job types in TypeScript: loaded by tsx, with the packages and the lines of their sources.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -50,6 +50,7 @@ test('finds packages above the folder, files beside it, and names the lines of t
   tags: 'process',
 }, async () => {
   write({
+    'package.json': '{"type":"module"}',
     'node_modules/greetings/package.json':
       '{ "exports": { "import": "./es.js", "module": "./bundlers.js" }, "type": "module" }',
     'node_modules/greetings/es.js': 'export const greeting = "Hello";',
@@ -83,6 +84,7 @@ test('what cannot be loaded is named with its file, its line and what to do', { 
     'jobs/package/index.ts': `\nimport x from '@our/mail/send';\nexport class A { work() { x(); } }`,
     'jobs/file/index.ts': `import './lib/a.ts';\nexport class A { work() {} }`,
     'jobs/file/lib/a.ts': `import './none.ts';`,
+    'jobs/awaits/index.ts': '\nawait 1;\nexport class A { work() {} }',
     'jobs/syntax/index.ts': 'export class A {\n  work( {\n}\n',
     'jobs/static/index.ts': 'export class A {\n  static readonly commitEvery: number = 0;\n  work() {}\n}',
     'jobs/thrown/index.ts':
@@ -90,8 +92,11 @@ test('what cannot be loaded is named with its file, its line and what to do', { 
   });
   const { broken } = await load();
   expect(Object.fromEntries(broken.map(({ name, reason }) => [name, reason]))).toEqual({
-    file: 'lib/a.ts:1: there is no file ./none.ts',
-    package: `index.ts:2: the package @our/mail is missing: run "npm install @our/mail" in ${join(project, 'jobs')}`,
+    awaits: expect.stringMatching(/^index.ts:2: Top-level await .*: put "type": "module" into package.json$/),
+    file: "lib/a.ts:1: Cannot find module './none.ts' required from lib/a.ts",
+    package:
+      "index.ts:2: Cannot find module '@our/mail/send' required from index.ts: " +
+      `check its name, or run "npm install @our/mail" in ${join(project, 'jobs')}`,
     static: 'index.ts:2: static commitEvery must be an integer from 1 to 1000000',
     syntax: 'index.ts:4: Expected ")" but found end of file',
     thrown: "index.ts:4: Cannot read properties of undefined (reading 'b')",

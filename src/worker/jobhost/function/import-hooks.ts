@@ -4,13 +4,13 @@
  * the bundle. The function's thread reads each of the user's files before it is loaded, since only the reads of that
  * thread are watched.
  *
- * Node.js 20 runs hooks in a thread of their own. Node.js 24 blocks the importing thread meanwhile, so such a hook must
- * not wait for it. But it can run hooks in the importing thread.
+ * An older Node.js runs hooks in a thread of their own, and a newer one in the importing thread (loader/sync-hooks.ts).
  */
 import { readFileSync } from 'node:fs';
 import nodeModule from 'node:module';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { orNull } from '../../../base/failures/or-null.ts';
+import { registerHooks } from '../loader/sync-hooks.ts';
 
 interface HookOptions {
   /** The URL of the module in the job's copy. */
@@ -28,6 +28,12 @@ interface ResolveContext {
 type Resolve = (specifier: string, context: ResolveContext) => { readonly url: string };
 type ResolveHook = (specifier: string, context: ResolveContext, next: Resolve) => ReturnType<Resolve>;
 
+/**
+ * Maximum wait of a hook for the importing thread to read a file. Node.js 22 blocks that thread during some imports. It
+ * then reads the file right after the import.
+ */
+const READ_MS_MAX = 100;
+
 const HOOKS = `let given;
   export const initialize = (data) => void (given = data);
   export async function resolve(specifier, context, next) {
@@ -42,15 +48,14 @@ const HOOKS = `let given;
     if (url.startsWith('file:') && !url.includes('/node_modules/')) {
       const { port1, port2: reply } = new MessageChannel();
       given.port.postMessage({ url, reply }, [reply]);
-      await new Promise((done) => port1.once('message', done));
+      await new Promise((done) => port1.once('message', done) && setTimeout(done, ${READ_MS_MAX}));
       port1.close();
     }
     return next(url, context);
   }`;
 
 export function registerImportHooks(options: HookOptions): void {
-  const { registerHooks } = nodeModule as { registerHooks?: (hooks: { resolve: ResolveHook }) => void };
-  if (registerHooks === undefined) registerInOwnThread(options);
+  if (registerHooks === null) registerInOwnThread(options);
   else registerHooks({ resolve: resolveHook(options) });
 }
 

@@ -5,19 +5,32 @@ import { readdirSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { dirname, extname, join } from 'node:path';
 import { parse } from 'es-module-lexer/js';
+import type { BuildFailure, BuildOptions } from 'esbuild';
+import { must } from '../../../base/assert.ts';
 import { orNull } from '../../../base/failures/or-null.ts';
-import { resolver } from '../../../jobtype/code/compiler.ts';
+import { loadCompiler, resolver } from '../../../jobtype/code/compiler.ts';
 import { providedFile } from './provided-packages.ts';
 import type { ImportKind } from './snapshot.ts';
-import { buildEach, listingOptions, outputOf } from './source-compiler.ts';
 import { findFile, hasSourceExtension, isOwnFile, pathIn, SCRIPT_EXTENSIONS } from './source-files.ts';
 
-export interface Listing {
-  readonly syntax: 'esm' | 'cjs' | undefined;
+interface Listing {
   readonly imports: readonly { readonly specifier: string; readonly how: 'statement' | ImportKind }[];
+  /** The file and line of a syntax error. */
+  readonly errorPlace?: string;
 }
 
-const UNPARSED: Listing = { syntax: undefined, imports: [] };
+/** The files of one build. Each is looked up among its outputs. */
+const BATCH_FILES_MAX = 256;
+
+const LISTING = {
+  absWorkingDir: '/',
+  // Nothing is written there.
+  outdir: '/listed',
+  platform: 'node',
+  write: false,
+  metafile: true,
+  logLevel: 'silent',
+} as const satisfies BuildOptions;
 
 export class ImportFinder {
   readonly #listings = new Map<string, Listing>();
@@ -25,29 +38,58 @@ export class ImportFinder {
 
   /** A file has no imports unless `list` has parsed it. */
   listingOf(file: string): Listing {
-    return this.#listings.get(file) ?? UNPARSED;
+    return this.#listings.get(file) ?? { imports: [] };
   }
 
-  async list(files: readonly string[]): Promise<void> {
-    // Sloppy CommonJS cannot be written as an ES module.
-    for (const format of ['esm', 'cjs'] as const) {
-      const unlisted = [...new Set(files)].filter((file) => isCode(file) && !this.#listings.has(file));
-      await buildEach(unlisted, format, listingOptions, (file, built, at) => {
-        const { imports, syntax, code } = outputOf(built, at);
-        const listed = imports.flatMap(({ path: specifier, kind }): Listing['imports'] => {
-          if (isBuiltin(specifier) || kind === 'require-resolve') return [];
-          return [{ specifier, how: kind === 'import-statement' ? 'statement' : kindOf(kind) }];
-        });
-        const computed = (['import', 'require'] as const).flatMap((how) =>
-          computedImports(file, code, how).map((specifier) => ({ specifier, how })),
-        );
-        this.#listings.set(file, { syntax, imports: [...listed, ...computed] });
-      });
+  list(files: readonly string[]): Promise<void> {
+    return this.#listBatch(files.filter(isCode), 'esm');
+  }
+
+  /** A batch with an error is halved, until the files that have it are found. */
+  async #listBatch(files: readonly string[], format: 'esm' | 'cjs'): Promise<void> {
+    const [first] = files;
+    if (first === undefined) return;
+    const errorLine = files.length > BATCH_FILES_MAX ? 0 : await this.#parse(files, format);
+    if (errorLine === null) return;
+    if (files.length > 1) {
+      const half = files.length >> 1;
+      for (const part of [files.slice(0, half), files.slice(half)]) await this.#listBatch(part, format);
+    } else if (format === 'esm') {
+      this.#listings.set(first, { imports: [], errorPlace: `${first}:${errorLine}` });
+      // Sloppy CommonJS cannot be written as an ES module.
+      await this.#listBatch(files, 'cjs');
     }
   }
 
-  /** Returns a real path, or null. @param isSource whether the importer is one */
-  resolve(specifier: string, importer: string, kind: ImportKind, isSource: boolean): Promise<string | null> {
+  /** Returns the line of the first error, or null if all files are listed. */
+  async #parse(files: readonly string[], format: 'esm' | 'cjs'): Promise<number | null> {
+    const { build } = await loadCompiler();
+    const entryPoints = files.map((file, at) => ({ in: file, out: String(at) }));
+    const built = await build({ ...LISTING, entryPoints, format }).catch((thrown: Partial<BuildFailure>) => {
+      // An error without messages is not about the code, such as the end of the compiler's process.
+      if (!thrown.errors?.length) throw thrown;
+      return thrown.errors[0]?.location?.line ?? 1;
+    });
+    if (typeof built === 'number') return built;
+    for (const [at, file] of files.entries()) {
+      const output = `${LISTING.outdir}/${at}.js`;
+      const { imports } = must(built.metafile.outputs[output.slice(1)], 'each file has an output');
+      const listed = imports.flatMap(({ path: specifier, kind }): Listing['imports'] => {
+        if (isBuiltin(specifier) || kind === 'require-resolve') return [];
+        return [{ specifier, how: kind === 'import-statement' ? 'statement' : kindOf(kind) }];
+      });
+      const code = built.outputFiles.find(({ path }) => path === output)?.text ?? '';
+      const computed = (['import', 'require'] as const).flatMap((how) =>
+        computedImports(file, code, how).map((specifier) => ({ specifier, how })),
+      );
+      this.#listings.set(file, { imports: [...listed, ...computed] });
+    }
+    return null;
+  }
+
+  /** Returns a real path, or null. */
+  resolve(specifier: string, importer: string, kind: ImportKind): Promise<string | null> {
+    const isSource = hasSourceExtension(importer);
     const resolve = async (): Promise<string | null> => {
       const path = pathIn(specifier, importer, kind);
       const found = path === null ? providedFile(specifier, importer, kind) : findFile(path, isSource);

@@ -1,5 +1,5 @@
 /**
- * Tells whether a file is still as the node found it at its start.
+ * Tells whether a file is still as the node has read it.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, type Stats, statSync } from 'node:fs';
@@ -19,26 +19,25 @@ export interface InstalledFile {
   readonly digest: string;
 }
 
-/** The files of a job type are from two releases. */
-export class MixedRelease extends Error {}
-
 export async function readInstalled(path: string): Promise<{ readonly file: InstalledFile; readonly content: Buffer }> {
-  const stats = statSync(path);
+  const stamp = trustedStamp(statSync(path));
   const content = await readFile(path);
-  const stamp = Date.now() - stats.ctimeMs > CLOCK_TICK_MS ? stampOf(stats) : null;
   return { file: { path, stamp, digest: digestOf(content) }, content };
 }
 
-export function hasChanged({ path, stamp, digest }: InstalledFile): boolean {
+/**
+ * Returns the file as it is now, or null if it cannot be read.
+ *
+ * @param known is returned without a read if its stamp still matches
+ */
+export function presentFile(path: string, known?: InstalledFile): InstalledFile | null {
   try {
-    return stampOf(statSync(path)) !== stamp && digestOf(readFileSync(path)) !== digest;
+    const stats = statSync(path);
+    if (stampOf(stats) === known?.stamp) return known;
+    return { path, stamp: trustedStamp(stats), digest: digestOf(readFileSync(path)) };
   } catch {
-    return true;
+    return null;
   }
-}
-
-export function restartAdvice(path: string): string {
-  return `${path} has changed since the node started: restart the node, or put the file back`;
 }
 
 export function digestOf(content: Uint8Array): string {
@@ -48,4 +47,8 @@ export function digestOf(content: Uint8Array): string {
 /** Changes when the file is written or replaced. */
 export function stampOf({ ino, size, mode, mtimeMs, ctimeMs }: Stats): string {
   return `${ino} ${size} ${mode} ${mtimeMs} ${ctimeMs}`;
+}
+
+function trustedStamp(stats: Stats): string | null {
+  return Date.now() - stats.ctimeMs > CLOCK_TICK_MS ? stampOf(stats) : null;
 }

@@ -1,8 +1,9 @@
 /**
- * ModuleLoader: imports an installed job type that has a snapshot, through hooks in both module systems.
+ * ModuleLoader: imports an installed job type that has a snapshot. tsx loads a type with TypeScript, and Node.js any
+ * other. The hooks of Polaris only add the provided packages, and refuse files that have changed.
  *
- * Node.js 20 runs import hooks in a further thread, which takes 60 ms and 8 MB. So JavaScript that needs no hooks is
- * imported without a loader, and a spare thread starts its hooks ahead. Later versions run them in the thread itself.
+ * An older Node.js runs import hooks in a further thread, which takes 60 ms and 8 MB. So JavaScript that needs no hooks
+ * is imported without a loader, and a spare thread starts its hooks ahead.
  */
 import nodeModule, { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -10,16 +11,15 @@ import { pathToFileURL } from 'node:url';
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { builtPath } from '../../../base/system/package.ts';
 import type { Exports } from '../../../jobtype/export-mistakes.ts';
-import { provideBothDefaults } from './default-imports.ts';
 import type { HooksSetup } from './hooks-main.ts';
-import { type ImportEdge, type ImportHooks, importHooks } from './import-hooks.ts';
-import { ModuleFinder } from './module-finder.ts';
+import { type ImportEdge, importHooks } from './import-hooks.ts';
+import { PinnedFiles } from './pinned-files.ts';
 import { PROVIDED_DIR } from './provided-packages.ts';
 import { addRequireHooks } from './require-hooks.ts';
+import { registerHooks } from './sync-hooks.ts';
+import { registerTsx } from './tsx.ts';
 
 export const HOOKS_ENTRY = 'src/worker/jobhost/loader/hooks-main';
-
-const { registerHooks } = nodeModule as { registerHooks?: (hooks: ImportHooks) => void };
 
 let hooksPort: MessagePort | null = null;
 
@@ -31,7 +31,7 @@ export function prepareLoader(): void {
 
 /** Starts the thread of the import hooks, if Node.js needs one. */
 function startHooksThread(): void {
-  if (registerHooks !== undefined || hooksPort !== null) return;
+  if (registerHooks !== null || hooksPort !== null) return;
   const { port1, port2 } = new MessageChannel();
   hooksPort = port1;
   nodeModule.register(pathToFileURL(builtPath(`${HOOKS_ENTRY}.js`)), { data: port2, transferList: [port2] });
@@ -39,9 +39,9 @@ function startHooksThread(): void {
 
 export class ModuleLoader {
   static #ofThread: ModuleLoader | null = null;
-  readonly #finder: ModuleFinder;
+  readonly #hasTsx: boolean;
+  readonly #ready: Promise<unknown>;
   readonly #edges: ImportEdge[] = [];
-  #warning: string | null = null;
 
   /** A thread has one job type, and so one loader. */
   static ofThread(setup: HooksSetup): ModuleLoader {
@@ -50,37 +50,25 @@ export class ModuleLoader {
   }
 
   private constructor(setup: HooksSetup) {
-    const finder = new ModuleFinder(setup.snapshot);
-    this.#finder = finder;
-    // Source maps stay off for other job types, since Node.js would read those of all modules.
-    if (finder.hasSources) process.setSourceMapsEnabled(true);
+    const { tsx, requiredModules } = setup.snapshot;
+    const pinned = new PinnedFiles(setup.installed, setup.snapshot);
     startHooksThread();
     hooksPort?.postMessage(setup);
     const observe = (edge: ImportEdge): void => void (setup.isObserved && this.#edges.push(edge));
-    registerHooks?.(importHooks(() => finder, observe));
-    addRequireHooks(finder, (warning) => {
-      this.#warning ??= warning;
-    });
-    provideBothDefaults();
+    registerHooks?.(importHooks(() => pinned, observe));
+    addRequireHooks(pinned);
+    this.#hasTsx = tsx !== null;
+    this.#ready = tsx !== null ? registerTsx(tsx) : Promise.all(hooksPort === null ? [] : requiredModules.map(link));
   }
 
-  /** @throws MixedRelease, and what the module throws */
+  /** @param path real path @throws what the module throws */
   async import(path: string): Promise<Exports> {
-    this.#finder.requireOneRelease();
-    try {
-      const { format = 'module' } = this.#finder.snapshot.modules[path] ?? {};
-      if (format === 'module') return await import(pathToFileURL(path).href);
-      const exported = createRequire(path)(path);
-      return exported?.__esModule === true ? exported : { default: exported, ...exported };
-    } finally {
-      // The files may have been replaced during the import.
-      this.#finder.requireOneRelease();
-    }
-  }
-
-  /** The first warning about the imports so far. */
-  get warning(): string | null {
-    return this.#warning;
+    await this.#ready;
+    const imported = await import(pathToFileURL(path).href);
+    // If tsx has compiled the file to CommonJS, Node.js may have detected none of its exports.
+    const all = this.#hasTsx ? createRequire(path).cache[path]?.exports : undefined;
+    if (all === undefined || all !== imported.default) return imported;
+    return all?.__esModule === true ? all : { default: all, ...all };
   }
 
   /** The imports so far, if they are observed. Those of `require` are not among them. */
@@ -92,4 +80,14 @@ export class ModuleLoader {
     }
     return this.#edges;
   }
+}
+
+/**
+ * Resolves the imports of an ES module without running it. Hooks in a further thread do not see those of a module that is
+ * required, unless it is already linked. Node.js links a whole graph before it evaluates the first module, so the `throw`
+ * ends the import in time. Errors are left to the call of `require`.
+ */
+async function link(path: string): Promise<void> {
+  const source = `import "data:text/javascript,throw null"; import ${JSON.stringify(pathToFileURL(path).href)};`;
+  await import(`data:text/javascript,${encodeURIComponent(source)}`).catch(() => {});
 }

@@ -1,14 +1,15 @@
 /**
- * The rules by which TypeScript names its files, and Node.js gives them a module system.
+ * The rules by which TypeScript names its files. They serve to list imports (import-walk.ts), and never to load them.
  */
-import { readFileSync, realpathSync, statSync } from 'node:fs';
-import { basename, dirname, extname, isAbsolute, join, resolve } from 'node:path';
+import { realpathSync, statSync } from 'node:fs';
+import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { orNull } from '../../../base/failures/or-null.ts';
 import { builtPath } from '../../../base/system/package.ts';
 import type { ImportKind } from './snapshot.ts';
 
-export const SOURCE_EXTENSIONS = ['.ts', '.tsx', '.jsx', '.mts', '.cts'];
+/** A *source* is a file that only tsx can load. */
+const SOURCE_EXTENSIONS = ['.ts', '.tsx', '.jsx', '.mts', '.cts'];
 export const SCRIPT_EXTENSIONS = ['.js', '.mjs', '.cjs'];
 
 /** TypeScript imports a source by the name of its output. */
@@ -56,20 +57,4 @@ export function findFile(path: string, prefersSources: boolean): string | null {
   // The manifest of a folder may name another file than the index, which is left to a full resolver.
   if (found === undefined || (dirname(found) === resolve(path) && isFile(join(path, 'package.json')))) return null;
   return realpathSync(found);
-}
-
-/** The module system that the extension or the nearest `package.json` declares for a file. */
-export function declaredType(path: string): 'module' | 'commonjs' | null {
-  const extension = extname(path);
-  if (extension === '.mts' || extension === '.mjs') return 'module';
-  if (extension === '.cts' || extension === '.cjs') return 'commonjs';
-  for (let folder = dirname(path); basename(folder) !== 'node_modules'; folder = dirname(folder)) {
-    const manifest = join(folder, 'package.json');
-    if (orNull(() => statSync(manifest, { throwIfNoEntry: false }))) {
-      const type: unknown = orNull(() => JSON.parse(readFileSync(manifest, 'utf8').trimStart()).type);
-      return type === 'module' || type === 'commonjs' ? type : null;
-    }
-    if (folder === dirname(folder)) break;
-  }
-  return null;
 }

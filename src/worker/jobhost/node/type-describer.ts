@@ -9,9 +9,9 @@ import { tailOf } from '../../../base/text/cut-text.ts';
 import { DESCRIPTION } from '../../../jobtype/code/description-schema.ts';
 import type { Description } from '../../../jobtype/exported-type.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
-import type { Reached } from '../loader/import-walk.ts';
+import { EMPTY_SNAPSHOT } from '../loader/snapshot.ts';
 import { bundledEntry } from '../protocol/code-entries.ts';
-import type { DescribeOrder, LoadFailure } from '../protocol/describe-messages.ts';
+import type { DescribeOrder } from '../protocol/describe-messages.ts';
 import { cpuMsOf, isRunnable } from '../protocol/processes.ts';
 import { killTree } from '../protocol/started-processes.ts';
 
@@ -23,7 +23,7 @@ export const DESCRIBE_MS = 10_000;
 /** Limit on the elapsed time of an import, as a multiple of DESCRIBE_MS. */
 const DESCRIBE_LIMITS_MAX = 6;
 /**
- * Job types without sources are described in one process, which costs some 200 ms of CPU time. After this time without
+ * Job types without TypeScript are described in one process, which costs some 200 ms of CPU time. After this time without
  * a further answer, the remaining types get processes of their own.
  */
 const DESCRIBE_NEXT_MS = 2_000;
@@ -37,16 +37,16 @@ const ANSWER = z.discriminatedUnion('ok', [
     module: z.string(),
     description: DESCRIPTION,
     warning: z.string().nullish(),
-    loaded: z.array(z.object({ file: z.string(), kind: z.enum(['import', 'require']) })),
+    loaded: z.array(z.string()),
   }),
-  z.object({ ok: z.literal(false), error: z.string(), failure: z.enum(['link', 'value', 'thrown', 'exports']) }),
+  z.object({ ok: z.literal(false), error: z.string(), lacksPlace: z.boolean() }),
 ]);
 
 export interface Described {
   /** With a probable mistake in the exports, if there is one. */
   readonly description: Description & Pick<JobTypeInfo, 'warning'>;
   /** The files that the import of an installed type has loaded. */
-  readonly loaded: readonly Reached[];
+  readonly loaded: readonly string[];
 }
 
 interface DescribedModules extends DescribeOrder {
@@ -56,11 +56,12 @@ interface DescribedModules extends DescribeOrder {
 export class LoadTimeout extends Error {}
 
 export class LoadError extends Error {
-  readonly failure: LoadFailure;
+  /** Set for a syntax error without a file and line, which Node.js omits for an ES module. */
+  readonly lacksPlace: boolean;
 
-  constructor(message: string, failure: LoadFailure) {
+  constructor(message: string, lacksPlace: boolean) {
     super(message);
-    this.failure = failure;
+    this.lacksPlace = lacksPlace;
   }
 }
 
@@ -78,19 +79,19 @@ export async function describeAlone(
   await runDescriber({ ...options, modules: [module] }, limitMs, (message) => (answer = message));
   const parsed = ANSWER.safeParse(answer);
   if (!parsed.success) throw new Error('its description is malformed');
-  if (!parsed.data.ok) throw new LoadError(parsed.data.error, parsed.data.failure);
+  if (!parsed.data.ok) throw new LoadError(parsed.data.error, parsed.data.lacksPlace);
   return describedBy(parsed.data);
 }
 
 /**
- * Describes installed types without sources in one child process, and returns the descriptions by module. A type that
+ * Describes installed types without TypeScript in one child process, and returns the descriptions by module. A type that
  * fails is missing from the result, and the types after it may be too.
  */
 export async function describeTogether(modules: readonly string[]): Promise<ReadonlyMap<string, Described>> {
   const described = new Map<string, Described>();
   if (modules.length < 2) return described;
   try {
-    await runDescriber({ modules, snapshot: null }, DESCRIBE_NEXT_MS, (message) => {
+    await runDescriber({ modules, snapshot: EMPTY_SNAPSHOT }, DESCRIBE_NEXT_MS, (message) => {
       const { success, data } = ANSWER.safeParse(message);
       if (success && data.ok) described.set(data.module, describedBy(data));
     });

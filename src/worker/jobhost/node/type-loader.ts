@@ -2,7 +2,7 @@
  * Loads the job types of a node, without running user code in the node.
  *
  * A job type is a folder `<name>/index.js` or `<name>/index.ts`; with both, the built `index.js` runs. Folders without
- * either and folders whose name starts with a dot are ignored. type-opener.ts compiles and describes a user's
+ * either and folders whose name starts with a dot are ignored. type-opener.ts describes a user's
  * type. The build has described the bundled ones.
  *
  * A folder with an error disables its own job type only. A user's type takes the place of a bundled one of the same
@@ -18,11 +18,12 @@ import { withCompiler } from '../../../jobtype/code/compiler.ts';
 import { type Description, describeModule, type JobTypeKind } from '../../../jobtype/exported-type.ts';
 import type { BrokenType, JobTypeInfo } from '../../../state/model/job-type.ts';
 import type { InstalledFile } from '../loader/installed-files.ts';
+import type { Snapshot } from '../loader/snapshot.ts';
 import { type ImportLists, writeImportLists } from './import-lists.ts';
 import { loadProblem, typeWarning } from './load-problem.ts';
 import { type Described, describeTogether, LoadTimeout } from './type-describer.ts';
 import { type TypeFolder, typeFolder } from './type-folder.ts';
-import { type OpenOptions, TypeOpener } from './type-opener.ts';
+import { type OpenOptions, readAll, TypeOpener } from './type-opener.ts';
 import { type ImportedFile, readVersion } from './type-version.ts';
 
 /** Number of folders that are loaded concurrently, so that the time-outs of a few stuck ones do not add up. */
@@ -36,9 +37,9 @@ export interface LoadedType {
   readonly kind: JobTypeKind;
   /** Absolute path of its `index.js` or `index.ts`. */
   readonly module: string;
-  /** The path of its snapshot (loader/snapshot.ts). Absent if Node.js loads the type without help. */
-  readonly snapshot?: string | undefined;
-  /** The scripts in the type's folder, which must stay as they were hashed. Absent for a bundled type. */
+  /** Absent if Node.js loads the type without help. */
+  readonly snapshot?: Snapshot | undefined;
+  /** The files with the type's code, which must stay as they were hashed. Absent for a bundled type. */
   readonly files?: readonly InstalledFile[];
   /** The user's files that the type imports, as they were hashed. Absent for a bundled type. */
   readonly imported?: readonly ImportedFile[];
@@ -146,12 +147,14 @@ async function load(opener: TypeOpener, options: LoadOptions, known?: Described)
   }
   try {
     const { description, imported, ...opened } = await opener.open(known);
-    const { hash, files } = await readVersion(path, imported);
+    const { hash, files: code } = await readVersion(path, imported);
+    const tsconfig = opened.snapshot?.tsx?.tsconfig;
+    const files = [...code, ...(await readAll(tsconfig ? [tsconfig] : []))];
     const warning = await typeWarning(path, entry, description);
     const info = { ...typeInfo(description, { name, hash, isBundled: false }), ...(warning && { warning }) };
     return { info, kind: description.kind, ...opened, files, imported };
   } catch (thrown) {
-    // A retry compiles the type again, so that the hash matches the code that runs.
+    // A retry reads the type again, so that the hash matches the code that runs.
     const retry = () => withCompiler(() => load(new TypeOpener(opener.folder, options), options));
     return {
       name,

@@ -2,7 +2,7 @@
  * The version of an installed job type, which its worker offers: SHA-256 in hex over the names and contents of all
  * files of its folder, in alphabetical order, and then of the user's files that it imports from elsewhere.
  *
- * A job type may write into its folder. So only files with code must stay as they were (protocol/job-module.ts).
+ * A job type may write into its folder. So only files with code must stay as they were (loader/pinned-files.ts).
  */
 import { createHash } from 'node:crypto';
 import { type Dirent, statSync } from 'node:fs';
@@ -11,25 +11,24 @@ import { join, relative, sep } from 'node:path';
 import { MIB } from '../../../base/units.ts';
 import { isOfFinder } from '../../../jobtype/code/manifest.ts';
 import { type InstalledFile, readInstalled } from '../loader/installed-files.ts';
+import { hasSourceExtension } from '../loader/source-files.ts';
 
 /** Limits for the folder of a job type, which is read and hashed when the node starts. */
 export const JOB_TYPE_FILES_MAX = 10_000;
 export const JOB_TYPE_BYTES_MAX = 256 * MIB;
 
-/** Files that count as code, unless they were compiled when the node started. */
+/** Files that count as code, even if the type does not import them. TypeScript counts if the type uses any. */
 const CODE_FILE = /\.(?:[cm]?js|node|wasm|py|sh)$/;
 
 /** A file of the user that a job type imports. The path is the real one. */
 export interface ImportedFile extends InstalledFile {
-  /** Whether threads load it from the snapshot, and not from the disk. */
-  readonly isCompiled: boolean;
   /** Whether only a computed path leads to it. Such JSON may be data, which the job type rewrites. */
   readonly isComputed: boolean;
 }
 
 interface TypeVersion {
   readonly hash: string;
-  /** The files of the folder that contain code, and that threads load from the disk. */
+  /** The files with code, in the folder and elsewhere, by their real paths. */
   readonly files: readonly InstalledFile[];
 }
 
@@ -43,7 +42,8 @@ export async function readVersion(folder: string, imported: readonly ImportedFil
   const importedAt = new Map(imported.map((file) => [file.path, file]));
   const elsewhere = new Map(importedAt);
   const hash = createHash('sha256');
-  const files: InstalledFile[] = [];
+  const files: InstalledFile[] = imported.filter(({ path, isComputed }) => !isComputed || !path.endsWith('.json'));
+  const hasSources = imported.some(({ path }) => hasSourceExtension(path));
   let bytes = 0;
   for (const { path, name } of inOrderOfNames(folder, inFolder)) {
     const { file, content } = await readInstalled(path);
@@ -52,8 +52,8 @@ export async function readVersion(folder: string, imported: readonly ImportedFil
     // Include the lengths, so that different folders never produce the same bytes.
     hash.update(`${Buffer.byteLength(name)} ${name} ${content.length}\n`).update(content);
     const real = await realpath(path);
-    const { isCompiled = false, isComputed = true } = importedAt.get(real) ?? {};
-    if (!isCompiled && (CODE_FILE.test(name) || !isComputed)) files.push(file);
+    const isCode = CODE_FILE.test(name) || (hasSources && hasSourceExtension(name));
+    if (isCode && !importedAt.has(real)) files.push({ ...file, path: real });
     elsewhere.delete(real);
   }
   for (const { name, digest } of inOrderOfNames(await realpath(folder), [...elsewhere.values()])) {

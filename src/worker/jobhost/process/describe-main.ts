@@ -5,21 +5,27 @@
 
 import { realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { errorCodeOf, errorText } from '../../../base/errors.ts';
+import { errorText } from '../../../base/errors.ts';
 import { saveCodeCache } from '../../../base/system/compiled-code.ts';
 import { ignoreDebuggerSignal } from '../../../base/system/debugger-signal.ts';
 import { PACKAGE_DIR } from '../../../base/system/package.ts';
 import { describeExports, exportsWarning } from '../../../jobtype/exported-type.ts';
-import type { Reached } from '../loader/import-walk.ts';
 import { ModuleLoader } from '../loader/module-loader.ts';
-import type { DescribeOrder, LoadFailure } from '../protocol/describe-messages.ts';
+import type { DescribeOrder } from '../protocol/describe-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
 import { changedZoneWarning } from '../protocol/time-zone.ts';
+
+/** Maximum wait for tsx to write its cache. Without the cache, the threads of the first job compile the files again. */
+const CACHE_WRITE_MS_MAX = 1_000;
+/** The frames of Node.js and tsx fill the default of 10, before that of the import that has failed. */
+const STACK_FRAMES_MAX = 50;
 
 async function main({ modules, snapshot }: DescribeOrder): Promise<void> {
   // As in a script, this is the exit code if an import awaits something that never happens.
   process.exitCode = 13;
+  Error.stackTraceLimit = STACK_FRAMES_MAX;
   ignoreDebuggerSignal();
   closeInheritedFiles();
   if (snapshot === undefined) process.setSourceMapsEnabled(true);
@@ -27,44 +33,52 @@ async function main({ modules, snapshot }: DescribeOrder): Promise<void> {
   for (const module of modules) {
     const answer = await describe(module, loader);
     saveCodeCache();
+    if (snapshot?.tsx) await filesWritten();
     process.send?.(answer);
   }
 }
 
 async function describe(module: string, loader: ModuleLoader | null): Promise<object> {
-  let isLoaded = false;
   try {
-    const exported = await (loader === null ? import(pathToFileURL(module).href) : loader.import(module));
-    isLoaded = true;
+    const known = new Set(loader === null ? [] : loadedSoFar(loader));
+    const exported = await (loader === null ? import(pathToFileURL(module).href) : loader.import(realpathSync(module)));
     const ofZone = changedZoneWarning(false);
     const description = describeExports(exported);
-    const loaded = loader === null ? [] : loadedBy(realpathSync(module), loader);
-    return { ok: true, module, description, warning: exportsWarning(exported) ?? ofZone ?? loader?.warning, loaded };
+    const loaded = loader === null ? [] : loadedBy(realpathSync(module), loader, known);
+    return { ok: true, module, description, warning: exportsWarning(exported) ?? ofZone, loaded };
   } catch (thrown) {
     // The next module must not inherit the zone.
     changedZoneWarning(false);
-    return { ok: false, error: placeIn(thrown) + errorText(thrown), failure: isLoaded ? 'exports' : failureOf(thrown) };
+    const place = placeIn(thrown);
+    return { ok: false, error: place + errorText(thrown), lacksPlace: place === '' && thrown instanceof SyntaxError };
   }
 }
 
-/** The files that a module has imported, directly or not. An earlier job type may have loaded them first. */
-function loadedBy(entry: string, { edges }: ModuleLoader): Reached[] {
-  const importsOf = new Map<string, string[]>();
-  for (const [importer, file] of edges) importsOf.set(importer, [...(importsOf.get(importer) ?? []), file]);
+function loadedSoFar({ edges }: ModuleLoader): string[] {
+  return [...edges.map(([, file]) => file), ...Object.keys(createRequire(PACKAGE_DIR).cache)];
+}
+
+/**
+ * The files that a module has imported, directly or not.
+ *
+ * @param known the files that earlier job types have loaded, which this one may import too
+ */
+function loadedBy(entry: string, loader: ModuleLoader, known: ReadonlySet<string>): string[] {
+  const importsOf = new Map<string | null, string[]>();
+  for (const [importer, file] of loader.edges) importsOf.set(importer, [...(importsOf.get(importer) ?? []), file]);
   const { cache } = createRequire(entry);
-  const reached = new Map<string, Reached['kind']>([[entry, 'import']]);
-  for (const importer of reached.keys()) {
-    for (const file of importsOf.get(importer) ?? []) if (!reached.has(file)) reached.set(file, 'import');
-    for (const { filename } of cache[importer]?.children ?? []) if (filename) reached.set(filename, 'require');
+  const reached = new Set([entry, ...loadedSoFar(loader).filter((file) => !known.has(file))]);
+  for (const importer of reached) {
+    for (const file of importsOf.get(importer) ?? []) reached.add(file);
+    for (const { filename } of cache[importer]?.children ?? []) if (filename) reached.add(filename);
   }
-  return Array.from(reached, ([file, kind]) => ({ file, kind }));
+  return [...reached];
 }
 
-function failureOf(thrown: unknown): LoadFailure {
-  const isOfNode = /MODULE_NOT_FOUND$|^ERR_(?:\w*IMPORT|REQUIRE|PACKAGE|UNKNOWN_FILE_EXTENSION)/;
-  const isOfCompiler = thrown instanceof Error && 'errors' in thrown && 'warnings' in thrown;
-  if (thrown instanceof SyntaxError || isOfCompiler || isOfNode.test(String(errorCodeOf(thrown)))) return 'link';
-  return thrown instanceof ReferenceError || thrown instanceof TypeError ? 'value' : 'thrown';
+async function filesWritten(): Promise<void> {
+  const isWriting = (): boolean => process.getActiveResourcesInfo().includes('FSReqPromise');
+  const untilMs = performance.now() + CACHE_WRITE_MS_MAX;
+  while (isWriting() && performance.now() < untilMs) await sleep(1);
 }
 
 /**

@@ -25,6 +25,7 @@ import type { Admission, Demand, TaskOrder, WaitSample } from '../../../protocol
 import type { Doubt } from '../../../state/model/doubts.ts';
 import type { Prepared } from '../../../state/model/prepared-fields.ts';
 import type { InstalledFile } from '../loader/installed-files.ts';
+import type { Snapshot } from '../loader/snapshot.ts';
 import type { CodeSetup } from './code-folder.ts';
 import type { DataAnswer, DataRequest } from './data-messages.ts';
 import type { HostMemory } from './memory-limits.ts';
@@ -37,8 +38,8 @@ import type { UnpackedCode } from './unpacked-code.ts';
 export interface ModuleSetup<Code extends UnpackedCode = CodeSetup> {
   /** Absolute path of the `index.js` or `index.ts` of the job type, or of the entry of sent code. */
   readonly module: string;
-  /** The path of the snapshot of an installed type that needs the loader. */
-  readonly snapshot?: string | undefined;
+  /** Present for an installed type that needs the loader. */
+  readonly snapshot?: Snapshot | undefined;
   /** These files of a user's installed type must be as the node found them. */
   readonly installed?: readonly InstalledFile[] | undefined;
   readonly code?: Code | undefined;

@@ -47,6 +47,7 @@ import { type HostedType, hostedType, openModule } from '../hosted-type.ts';
 import { JobLines } from '../job-lines.ts';
 import { TableCopies } from '../table-copies.ts';
 import { TransferWatch } from '../transfer-watch.ts';
+import { TypeChanges } from '../type-changes.ts';
 import type { LoadedType, LoadedTypes } from '../type-loader.ts';
 import { HostLauncher, type HostLauncherOptions } from './host-launcher.ts';
 import { HostPool } from './host-pool.ts';
@@ -90,6 +91,7 @@ export class NodeExecutor implements Executor {
   readonly partitions: PartitionHosts;
   readonly #options: ExecutorOptions;
   readonly #loaded: Map<string, LoadedType>;
+  readonly #changes: TypeChanges;
   readonly #codeCache: CodeCache;
   readonly #transfers: TransferWatch;
   readonly #recordsDir: string;
@@ -104,6 +106,7 @@ export class NodeExecutor implements Executor {
   constructor(options: ExecutorOptions) {
     this.#options = options;
     this.#loaded = new Map(options.types);
+    this.#changes = new TypeChanges(options.log);
     this.types = [...options.types.values()].map((type) => type.info);
     this.brokenTypes = options.brokenTypes ?? [];
     const { takesCode = true, localCwd, writtenDir, slots, output, findRows = rejectBatches } = options;
@@ -165,8 +168,12 @@ export class NodeExecutor implements Executor {
     assert(!this.#scheduler.has(order.epoch), 'an epoch runs once');
     if (this.#pool.isStopped) return;
     if (order.tables !== undefined) this.#tableCopies.renew(order.tables);
-    if (hostedType(this.#loaded, order) !== undefined) this.#scheduler.run(order);
-    else this.#scheduler.endLater(order, 'fail', `this node does not have the job type ${order.name}`);
+    const type = hostedType(this.#loaded, order);
+    if (type === undefined)
+      return this.#scheduler.endLater(order, 'fail', { error: `this node does not have the job type ${order.name}` });
+    const refusal = this.#changes.refusal(type);
+    if (refusal === null) this.#scheduler.run(order);
+    else this.#scheduler.endLater(order, 'release', refusal);
   }
 
   committed(epoch: Epoch, cursor: Point, limit: Point, reportGapMs?: number): void {

@@ -19,7 +19,6 @@ import type { Coded } from '../../../../state/model/job-code.ts';
 import { DEFAULT_NAMESPACE } from '../../../../state/namespaces/namespace.ts';
 import { DeadlineTimer } from '../../protocol/deadline-timer.ts';
 import { watchMemory } from '../../protocol/memory-watch.ts';
-import { EditWarnings } from '../edit-warnings.ts';
 import type { HostedJob, HostProcess } from '../host/host-process.ts';
 import { type HostedType, hostedType } from '../hosted-type.ts';
 import type { LoadedTypes } from '../type-loader.ts';
@@ -41,7 +40,6 @@ export class HostPool {
   readonly #options: HostLauncherOptions;
   readonly #types: LoadedTypes;
   readonly #launcher: HostLauncher;
-  readonly #editWarnings: EditWarnings;
   /** Each idle host has a timer. Hosts are in order of last use: the one that was idle longest comes first. */
   readonly #hosts = new Map<HostProcess, NodeJS.Timeout | undefined>();
   /** The jobs whose Master is retained, each with the host of its last order. */
@@ -58,7 +56,6 @@ export class HostPool {
     this.#options = options;
     this.#types = types;
     this.#launcher = launcher;
-    this.#editWarnings = new EditWarnings(options);
   }
 
   get hosts(): Iterable<HostProcess> {
@@ -89,7 +86,6 @@ export class HostPool {
   hostFor(order: HostedJob, type: HostedType): HostProcess {
     const own = this.hostOfJob(order, type);
     if (own !== null) return own;
-    this.#editWarnings.check(order.job, type);
     for (const host of this.#hosts.keys()) {
       if (!host.canTake(order, type) || this.#hasMaster(host)) continue;
       host.take(order);

@@ -110,15 +110,19 @@ export class TaskScheduler {
   }
 
   /** Ends a task that no host has. */
-  endLater({ epoch, cursor }: TaskOrder, ending: ExecutorEnding['ending'], error: string): void {
-    setImmediate(() => this.ended({ epoch, cursor, begun: cursor, ending, error, outputs: [] }));
+  endLater(
+    { epoch, cursor }: TaskOrder,
+    ending: ExecutorEnding['ending'],
+    why: Pick<ExecutorEnding, 'error' | 'setUp'>,
+  ): void {
+    setImmediate(() => this.ended({ epoch, cursor, begun: cursor, ending, ...why, outputs: [] }));
   }
 
   #releaseWaiting(epoch: Epoch): void {
     const order = this.#waiting.get(epoch);
     if (order === undefined) return;
     this.#waiting.delete(epoch);
-    this.endLater(order, 'release', '');
+    this.endLater(order, 'release', { error: '' });
   }
 
   /** Assigns waiting tasks to hosts, while slots are free or the tasks can queue in their job's busy host. */
