@@ -134,7 +134,10 @@ async function run(order: MasterOrder): Promise<void> {
     // Forget the failed load, so that the next order retries it.
     if (thrown instanceof SetUpError) master = null;
     // The node repeats an order with this code, so a Master waits for whatever a task waits for.
-    const code = waitReason(thrown) !== null || thrown instanceof SetUpError ? 'SERVICE_UNAVAILABLE' : known;
+    const code =
+      waitReason(thrown) !== null || (thrown instanceof SetUpError && !thrown.isLasting)
+        ? 'SERVICE_UNAVAILABLE'
+        : known;
     const place = code === null && setup.code !== undefined ? placeIn(thrown, setup.code.directory) : '';
     const message = (errorText(thrown) || 'the Master threw something without a message') + adviceFor(thrown);
     // A bundled Master puts what matters of a cause into its message.

@@ -15,7 +15,7 @@ import { describeExports, exportsWarning } from '../../../jobtype/exported-type.
 import { ModuleLoader } from '../loader/module-loader.ts';
 import type { DescribeOrder } from '../protocol/describe-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
-import { changedZoneWarning } from '../protocol/time-zone.ts';
+import { restoreZone } from '../protocol/time-zone.ts';
 
 /** Maximum wait for tsx to write its cache. Without the cache, the threads of the first job compile the files again. */
 const CACHE_WRITE_MS_MAX = 1_000;
@@ -42,15 +42,15 @@ async function describe(module: string, loader: ModuleLoader | null): Promise<ob
   try {
     const known = new Set(loader === null ? [] : loadedSoFar(loader));
     const exported = await (loader === null ? import(pathToFileURL(module).href) : loader.import(realpathSync(module)));
-    const ofZone = changedZoneWarning(false);
     const description = describeExports(exported);
     const loaded = loader === null ? [] : loadedBy(realpathSync(module), loader, known);
-    return { ok: true, module, description, warning: exportsWarning(exported) ?? ofZone, loaded };
+    return { ok: true, module, description, warning: exportsWarning(exported), loaded };
   } catch (thrown) {
-    // The next module must not inherit the zone.
-    changedZoneWarning(false);
     const place = placeIn(thrown);
     return { ok: false, error: place + errorText(thrown), lacksPlace: place === '' && thrown instanceof SyntaxError };
+  } finally {
+    // The next module must not inherit the zone.
+    restoreZone();
   }
 }
 

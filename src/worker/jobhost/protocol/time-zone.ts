@@ -127,8 +127,7 @@ function setZone(zone: string | undefined): void {
   else env['TZ'] = zone;
 }
 
-/** Undoes the zone that a module has set in this process. There is no warning, since that zone takes effect in a job. */
-export function changedZoneWarning(_isThread: false): null {
+/** Undoes the zone that a module has set in the main thread of this process. */
+export function restoreZone(): void {
   if (env['TZ'] !== INHERITED) setZone(INHERITED);
-  return null;
 }
