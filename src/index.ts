@@ -77,6 +77,7 @@ export { StoreBatchError, type StoreOptions } from './client/tables.ts';
 export type { Content, DatasetContent } from './client/transport/download.ts';
 export type { TlsOptions } from './client/transport/endpoint.ts';
 export type { DataSource } from './client/transport/upload.ts';
+export type { Lookup } from './data/lookups/lookup.ts';
 export type { Rows } from './data/rows/plain-rows.ts';
 export {
   type Aggregate,

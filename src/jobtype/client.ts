@@ -15,6 +15,7 @@
 import type { RecordBatch, StructRowProxy, Table } from 'apache-arrow';
 import type { Units } from '../base/services/spending.ts';
 import type { Epoch, JobId, JsonFields, NodeId, Point, Range } from '../base/types.ts';
+import type { Lookup } from '../data/lookups/lookup.ts';
 import type { Rows } from '../data/rows/plain-rows.ts';
 import type { Delivery } from '../state/model/job-types.ts';
 import type { Taken } from './meter.ts';
@@ -281,6 +282,18 @@ export interface TaskContext<M = JsonFields, R = Record<string, unknown>> {
    * @throws PolarisError NOT_FOUND when the job has no table of this name.
    */
   table<T = Record<string, unknown>>(name: string): Promise<T[]>;
+  /**
+   * An index of such a table by one column. A thread builds it once per job, so call this in each `work`.
+   *
+   * ```ts
+   * const prices = await task.lookup('prices', 'product');
+   * for await (const { row } of task.rows()) await task.emit({ ...row, cents: prices.get(row.product)?.cents });
+   * ```
+   *
+   * @throws PolarisError NOT_FOUND when the job has no table of this name; BAD_OPTION when that lacks the column;
+   *   BAD_DATA when the column has objects or lists.
+   */
+  lookup<T = Record<string, unknown>>(table: string, column: string): Promise<Lookup<T>>;
   /**
    * Adds rows to the result of the job, for the current point or range, or after the loop for all points of the call.
    * They become part of the result exactly once, when these points are committed; if the call throws later, they are

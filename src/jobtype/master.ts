@@ -245,9 +245,9 @@ export abstract class Master<M = JsonFields, Collected = unknown, Saved = unknow
   plan?(job: PlannedJob<M>): Promise<Plan> | Plan;
 
   /**
-   * Returns the tables that every task can read with `task.table(name)`: at most 16, with 512 MiB in all. It is called
-   * when the job starts, after `plan`, and the tables never change afterwards. An unavailable service makes the job
-   * wait, and any other error pauses it.
+   * Returns the tables that every task can read with `task.table` or `task.lookup`: at most 16, with 512 MiB in all. It
+   * is called when the job starts, after `plan`, and the tables never change afterwards. An unavailable service makes
+   * the job wait, and any other error pauses it.
    */
   broadcastTables?(job: BroadcastingJob<M>): Promise<BroadcastTables> | BroadcastTables;
 

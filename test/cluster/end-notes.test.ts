@@ -10,7 +10,6 @@ import { json } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../chaos/cluster.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
-import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { runJobType } from '../../src/client/testing/index.ts';
 import { PolarisClient, runner, type TaskContext } from '../../src/index.ts';
 import { polarisIn } from '../run/in-process.ts';
@@ -26,15 +25,13 @@ export class Master {
   onComplete({ metadata, succeeded, doubts, warnings }) { if (metadata.file) writeFileSync(metadata.file, JSON.stringify({ succeeded, doubts, warnings })); }
 }`;
 
-/** Returns a job type that indexes its table as the guide advises. */
-function pricedByGuide(): string {
-  const guide = readFileSync(join(PACKAGE_DIR, 'docs/extend/job-types.md'), 'utf8');
-  return `${/```js\n(let index;.*?)```/s.exec(guide)![1]}
-  export class Client {
-    async work(task) { for await (const _ of task.points()) await task.emit({ cents: (await pricesOf(task)).get('tea') }); }
+const PRICED = `export class Client {
+  async work(task) {
+    const prices = await task.lookup('prices', 'product');
+    for await (const _ of task.points()) await task.emit({ cents: prices.get('tea').cents });
   }
-  export class Master { broadcastTables({ metadata }) { return { prices: [{ product: 'tea', cents: metadata.cents }] }; } }`;
 }
+export class Master { broadcastTables({ metadata }) { return { prices: [{ product: 'tea', cents: metadata.cents }] }; } }`;
 
 async function nodeWith(name: string, code: string, slots: number) {
   const dir = testDirectory();
@@ -99,9 +96,9 @@ test('job wait, job result, the webhook and onComplete name a doubt', async () =
 });
 
 test.each(['a node', 'a runner', 'runJobType'])(
-  'on %s, the index of the guide has the prices of its job',
+  'on %s, a lookup has the prices of its job',
   async (where) => {
-    const { entry, url, client } = await nodeWith('priced', pricedByGuide(), where === 'a node' ? 2 : 0);
+    const { entry, url, client } = await nodeWith('priced', PRICED, where === 'a node' ? 2 : 0);
     const module = await import(entry);
     if (where === 'a runner') startRunner(url, { priced: module.Client });
     const centsOf = async (cents: number): Promise<unknown> => {

@@ -62,6 +62,7 @@ export class MemoryRange {
       attempts: 0,
       each: () => Promise.reject(new Error('a pipeline has no each')),
       table: () => Promise.reject(new Error('this job has no tables')),
+      lookup: () => Promise.reject(new Error('this job has no tables')),
       delivery: 'at-least-once',
       commitEvery: 100,
       pointsPerSecond: null,

@@ -60,6 +60,6 @@ function isIterable(value: object): boolean {
 function lookupAdvice(name: string, entries: string): string {
   return (
     `Return a list of rows, such as \`${entries}.map(([key, value]) => ({ key, value }))\`. ` +
-    `A task builds its Map with \`new Map(Array.from(await task.table('${name}'), (row) => [row.key, row.value]))\``
+    `A task finds a row with \`(await task.lookup('${name}', 'key')).get(key)\``
   );
 }

@@ -7,6 +7,7 @@
 
 import type { RecordBatch, Table } from 'apache-arrow';
 import { must } from '../../../../base/assert.ts';
+import type { Lookup } from '../../../../data/lookups/lookup.ts';
 import { withStored } from '../../../../data/rows/stored-batch.ts';
 import { joinWarning } from '../../../../jobtype/join-warning.ts';
 import { refusingArrowMembers } from '../../../../jobtype/views/arrow-members.ts';
@@ -30,6 +31,7 @@ let arrowViews: typeof import('../../../../jobtype/views/arrow-views.ts') | unde
 let shownColumns: typeof import('../../../../data/rows/shown-columns.ts') | undefined;
 let inputValues: typeof import('../../../../data/rows/input-values.ts') | undefined;
 let inputWarnings: typeof import('../../../../data/rows/input-warnings.ts') | undefined;
+let tableLookups: typeof import('./table-lookups.ts') | undefined;
 
 /** Removes what only readers of plain values understand: a hidden column, and the quotes in mixed columns. */
 async function withUnquoted(batch: RecordBatch): Promise<RecordBatch> {
@@ -47,6 +49,8 @@ export class TaskValues {
   readonly #options: TaskValuesOptions;
   /** A call may ask for a table in each point, and gets one copy. */
   #tables: Map<string, Promise<Table | unknown[]>> | null = null;
+  /** The indexes that the task has got, by table and column. The code may ask for one in each point. */
+  #lookups: Map<string, Lookup> | null = null;
   #tableTypes: Map<string, IntegerTypes> | null = null;
   /** Reads the types of the input. Most tasks have no table, and never call it. */
   #inputTypes: (() => IntegerTypes) | null = null;
@@ -93,6 +97,19 @@ export class TaskValues {
     // The code may ask again after an error.
     table.catch(() => this.#tables?.delete(name));
     return table;
+  }
+
+  /** Returns a promise only if the task does not have the index yet. */
+  lookup(name: string, column: string, read: () => Promise<SharedTable>): Lookup | Promise<Lookup> {
+    return this.#lookups?.get(`${name} ${column}`) ?? this.#loadLookup(name, column, read);
+  }
+
+  async #loadLookup(name: string, column: string, read: () => Promise<SharedTable>): Promise<Lookup> {
+    tableLookups ??= await import('./table-lookups.ts');
+    const lookup = tableLookups.sharedLookup(await read(), name, column);
+    this.#lookups ??= new Map();
+    this.#lookups.set(`${name} ${column}`, lookup);
+    return lookup;
   }
 
   #given(name: string, shared: SharedTable): Table | unknown[] {

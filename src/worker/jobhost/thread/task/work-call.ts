@@ -15,6 +15,7 @@ import { retryAfterText } from '../../../../base/services/retry-after.ts';
 import type { TaskServices } from '../../../../base/services/services.ts';
 import { parseJobRate, perSecond, type Units } from '../../../../base/services/spending.ts';
 import type { Epoch, JobId, Json, NodeId, Point, Range } from '../../../../base/types.ts';
+import type { Lookup } from '../../../../data/lookups/lookup.ts';
 import type { Rows } from '../../../../data/rows/plain-rows.ts';
 import type { FunctionCallee } from '../../../../jobtype/calls/function-callee.ts';
 import type { BundledTask, ThreadWindow } from '../../../../jobtype/calls/task-window.ts';
@@ -309,6 +310,20 @@ export class WorkCall implements BatchTask, BundledTask<Metadata> {
     const task = this.#task;
     const table = task.values.table(name, async () => task.requireData().table(name));
     return this.#call.stopwatch.excluding(table, true) as Promise<T>;
+  }
+
+  lookup<T = Record<string, unknown>>(table: string, column: string): Promise<Lookup<T>> {
+    if (typeof table !== 'string' || typeof column !== 'string')
+      return Promise.reject(
+        new PolarisError(
+          'BAD_OPTION',
+          "lookup() takes a table's name and one column, as in lookup('prices', 'product')",
+        ),
+      );
+    const task = this.#task;
+    const lookup = task.values.lookup(table, column, async () => task.requireData().table(table));
+    const given = lookup instanceof Promise ? this.#call.stopwatch.excluding(lookup, true) : Promise.resolve(lookup);
+    return given as Promise<Lookup<T>>;
   }
 
   emit(rows: Rows | RecordBatch | Table): Promise<void> {
