@@ -28,6 +28,7 @@ const ENTRIES = [
   'src/jobtype/sinks/index.ts',
   'src/client/testing/index.ts',
   'src/client/testing/attempt-main.ts',
+  'src/data/groups/reducer-main.ts',
   'chaos/demo.ts',
   ...jobTypes('chaos/demo-jobs'),
   ...jobTypes('chaos/jobs'),

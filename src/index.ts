@@ -2,7 +2,7 @@
  * Public exports of the package.
  *
  * - For scripts: `map` and `mapIterable`, which continue after a crash.
- * - For job types: `Client`, `Master`, `pipeline` and `windows`.
+ * - For job types: `Client`, `Master`, `groupBy`, `pipeline` and `windows`.
  * - For programs that use a cluster: `PolarisClient`, and `runner`, which runs the points of a job outside the cluster.
  */
 
@@ -77,6 +77,7 @@ export { StoreBatchError, type StoreOptions } from './client/tables.ts';
 export type { Content, DatasetContent } from './client/transport/download.ts';
 export type { TlsOptions } from './client/transport/endpoint.ts';
 export type { DataSource } from './client/transport/upload.ts';
+export type { GroupAggregate, GroupsSpec } from './data/groups/group-spec.ts';
 export type { Lookup } from './data/lookups/lookup.ts';
 export type { Rows } from './data/rows/plain-rows.ts';
 export {
@@ -98,6 +99,7 @@ export {
   type PointRow,
   type TaskContext,
 } from './jobtype/client.ts';
+export { type GroupsMaster, groupBy } from './jobtype/group-by.ts';
 export {
   type Batches,
   type BroadcastingJob,

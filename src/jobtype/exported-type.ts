@@ -18,6 +18,7 @@ import { declaresPlainValues } from '../state/model/upgrade/former-values.ts';
 import type { Client, CommonTask } from './client.ts';
 import { concurrencyOf } from './each-declaration.ts';
 import { type Exports, ignoredMaster, ignoredMethod, methodsText, missingClient } from './export-mistakes.ts';
+import { groupingOf } from './grouping.ts';
 import { type Master, TAKES_BATCHES } from './master.ts';
 import { ignoredTimeout } from './master-timeout.ts';
 import { InputRows, KEYED_COMMIT_EVERY, type PartitionType, partitionTypeOf } from './partition-type.ts';
@@ -215,6 +216,8 @@ function collectingOf(type: MasterClass): Pick<Description, 'collects' | 'isUnor
     if (hasMethod(type, 'finish')) throw new Error(`its Master has finish() and lacks collect(); ${methodsText(type)}`);
     return { collects: null };
   }
+  if (groupingOf(type.prototype) !== undefined && (hasMethod(type, 'state') || hasMethod(type, 'restore')))
+    throw new Error('its Master extends groupBy(), whose groups no state() can save: remove state() and restore()');
   if (hasMethod(type, 'state') !== hasMethod(type, 'restore')) {
     const [has, lacks] = hasMethod(type, 'state') ? ['state', 'restore'] : ['restore', 'state'];
     throw new Error(`its Master has collect() and lacks ${lacks}(), which belongs to ${has}(); ${methodsText(type)}`);

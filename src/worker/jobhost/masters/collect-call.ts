@@ -2,8 +2,10 @@
  * One call of a Master's `collect`, in a job host or in a test.
  */
 import type { RecordBatch } from 'apache-arrow';
+import { PARTIAL_COLUMN } from '../../../data/groups/partial-column.ts';
 import { withObjects } from '../../../data/rows/json-objects.ts';
 import { originalRows, withoutOriginals } from '../../../data/rows/original-rows.ts';
+import { groupingBehind } from '../../../jobtype/grouping.ts';
 import type { CollectedTask } from '../../../jobtype/master.ts';
 import { refusingArrowMembers, withArrowAdvice } from '../../../jobtype/views/arrow-members.ts';
 import { prepareViews } from '../../../jobtype/views/arrow-views.ts';
@@ -11,6 +13,8 @@ import type { CalledMaster } from './called-master.ts';
 
 const NEEDS_FINISH =
   'the Master has called endJob(), and has no finish(), so its hits would be lost: keep them in collect(), and return them from finish()';
+const NEEDS_GROUP_BY =
+  'tasks have combined their rows for groupBy(), but the Master has a collect() of its own: give all nodes the code of these tasks, or start a new job';
 
 /**
  * Returns true if the Master has called `endJob`.
@@ -30,7 +34,7 @@ export async function collectBatch(
     if (!isCollecting) throw new Error('endJob() must be called before its collect() returns');
     hasEndedJob = true;
   };
-  const rows = isPlain ? refusingArrowMembers(originalRows(batch)) : viewOf(batch);
+  const rows = collectedFrom({ master, isPlain }, batch);
   try {
     await master.collect?.(rows, { ...task, endJob });
   } catch (thrown) {
@@ -39,6 +43,12 @@ export async function collectBatch(
   isCollecting = false;
   if (hasEndedJob && master.finish === undefined && master.onComplete === undefined) throw new Error(NEEDS_FINISH);
   return hasEndedJob;
+}
+
+function collectedFrom({ master, isPlain }: CalledMaster, batch: RecordBatch): unknown {
+  if (groupingBehind(master, 'collect') !== undefined) return batch;
+  if (batch.schema.fields.some(({ name }) => name === PARTIAL_COLUMN)) throw new Error(NEEDS_GROUP_BY);
+  return isPlain ? refusingArrowMembers(originalRows(batch)) : viewOf(batch);
 }
 
 /** Returns a stored batch as a Master with Arrow's views gets it. */

@@ -13,6 +13,7 @@ import { type ArrowFile, readArrowBytes, readArrowHandle, withoutIndexes } from 
 import { emptyBatch } from '../../../data/arrow/column-builder.ts';
 import { emittedBatches } from '../../../data/arrow/emitted-batches.ts';
 import { sameSchema } from '../../../data/arrow/table-schema.ts';
+import { groupingBehind } from '../../../jobtype/grouping.ts';
 import type { Batches, CollectedTask, Master } from '../../../jobtype/master.ts';
 import type { FetchedOutput } from '../protocol/host-messages.ts';
 import { BatchFile } from '../thread/data/batch-file.ts';
@@ -66,7 +67,7 @@ export async function saveState(called: CalledMaster, path: string, progressed: 
 
 /** Calls `finish`. With plain values, `[]` is a result without rows, which another job can take. */
 export async function callFinish({ master, isPlain }: CalledMaster, job: FinishedJob): Promise<Batches> {
-  const result = await master.finish?.(job);
+  const result = await (groupingBehind(master, 'finish')?.stored(master) ?? master.finish?.(job));
   return isPlain && Array.isArray(result) && result.length === 0 ? emptyBatch(new Schema([])) : (result ?? []);
 }
 

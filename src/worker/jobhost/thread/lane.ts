@@ -23,6 +23,7 @@ import { saveCodeCache } from '../../../base/system/compiled-code.ts';
 import type { JobId } from '../../../base/types.ts';
 import type { FunctionCallee, FunctionMetadata } from '../../../jobtype/calls/function-callee.ts';
 import { type ClientClass, exportedType } from '../../../jobtype/exported-type.ts';
+import { groupingBehind } from '../../../jobtype/grouping.ts';
 import { type PartitionType, requirePartitions, routingOf } from '../../../jobtype/partition-type.ts';
 import type { Doubt } from '../../../state/model/doubts.ts';
 import { codeHasPlainValues } from '../../../state/model/edition.ts';
@@ -51,7 +52,7 @@ import { gaplessParts } from './task/gapless-parts.ts';
 import { LateEmitWatch } from './task/late-emits.ts';
 import { strayError } from './task/mistake-watch.ts';
 import { ReportTimer } from './task/report-timer.ts';
-import { RunningTask } from './task/running-task.ts';
+import { type Combine, RunningTask } from './task/running-task.ts';
 import { announcingPlaces, scatteredOptions } from './task/scattered-task.ts';
 import type { RunningTaskOptions } from './task/task-state.ts';
 import { WaitSampler } from './task/wait-sampler.ts';
@@ -65,6 +66,8 @@ type Ended = Extract<ThreadReport, { type: 'ended' }>;
 interface Loaded {
   readonly type: ClientClass;
   readonly partition: PartitionType | null;
+  /** Absent unless the Master comes from `groupBy`. */
+  readonly combine?: Combine | undefined;
 }
 
 type KeptPython = Parameters<Surroundings['keep']>[0];
@@ -180,7 +183,9 @@ export class Lane {
     if (this.#loaded !== null) return this.#loaded;
     const exported = exportedType(await importModule(this.#setup));
     assert(exported.kind !== 'program', 'programs do not run in a thread');
-    this.#loaded = { type: exported.type, partition: exported.partition };
+    const grouping = exported.master === null ? undefined : groupingBehind(exported.master.prototype, 'collect');
+    const combine = grouping && (await (await import('./task/combined-emits.ts')).combineFor(grouping));
+    this.#loaded = { type: exported.type, partition: exported.partition, combine };
     return this.#loaded;
   }
 
@@ -280,7 +285,7 @@ export class Lane {
   async #work(task: RunningTask, { order }: RunOrder, { services }: RunningTaskOptions): Promise<AttemptOutcome> {
     try {
       const since = performance.now();
-      const { type, partition } = await this.#load();
+      const { type, partition, combine } = await this.#load();
       const lateEmits = this.#watchFirstTask(order);
       this.#loadMs += performance.now() - since;
       if (!order.options.dryRun) requirePartitions(partition, order);
@@ -290,7 +295,10 @@ export class Lane {
         return CHAOS_DIR === undefined ? work(call) : workProbed(CHAOS_DIR, task, call, work);
       };
       const isPlain = codeHasPlainValues(type, order);
-      await task.perform(run, { type, isPlain, lateEmits, directory: this.#setup.code?.directory });
+      const { directory } = this.#setup.code ?? {};
+      // A job without an edition may have a leader of 0.7.0, whose Master would take partials for rows.
+      const mayCombine = order.isCollected === true && order.edition !== undefined;
+      await task.perform(run, { type, isPlain, lateEmits, directory, combine: mayCombine ? combine : undefined });
       if (task.mayHaveStrayWork) this.#loopedJob = task.job;
       this.#loadMs += lateEmits?.waitedMs ?? 0;
       const outcome = task.finish();

@@ -219,9 +219,9 @@ class PartData extends TranslatedData implements TaskData {
     return this.inner.rows(start - shift, end - shift);
   }
 
-  override async emit(batch: unknown, work: EmittedPoints): Promise<void> {
+  override emit(batch: unknown, work: EmittedPoints): Promise<void> | undefined {
     if (this.#isClosed) throw new PolarisError('WRONG_STATE', 'emit() was called after the task had ended');
-    await super.emit(batch, work);
+    return super.emit(batch, work);
   }
 
   close(): void {

@@ -8,16 +8,19 @@
 import { type Fidelity, isPlainRows, PlainRows } from '../../../../data/rows/plain-rows.ts';
 import type { EmittedPoints, TaskData } from '../data/task-data.ts';
 import type { Stopwatch } from './call-stopwatch.ts';
+import type { CombinedEmits } from './combined-emits.ts';
 import type { TaskState } from './task-state.ts';
 
 export class PendingEmits {
   readonly #task: TaskState;
   readonly #stopwatch: Stopwatch;
+  readonly #combined: CombinedEmits | null;
   readonly #pending = new Set<Promise<void>>();
   /** The error of the last emit for the current point. */
   #failure: { readonly thrown: unknown } | null = null;
 
-  constructor(task: TaskState, stopwatch: Stopwatch) {
+  constructor(task: TaskState, stopwatch: Stopwatch, combined: CombinedEmits | null) {
+    this.#combined = combined;
     this.#task = task;
     this.#stopwatch = stopwatch;
   }
@@ -31,10 +34,14 @@ export class PendingEmits {
     return this.#pending.size === 0 && this.#failure === null;
   }
 
-  emit(rows: unknown, points: EmittedPoints): Promise<void> {
+  /** @param isInLoop false for the rows of a window, whose points are acknowledged one by one and in any order */
+  emit(rows: unknown, points: EmittedPoints, isInLoop = false): Promise<void> {
     const task = this.#task;
     try {
-      const emitting = emitInto(task.requireData(), rows, points, task.fidelity);
+      const emitting =
+        isInLoop && this.#combined !== null
+          ? combineInto(this.#combined, rows)
+          : emitInto(task.requireData(), rows, points, task.fidelity);
       task.mistakes.emitted();
       task.cursor.hasOpenRows = true;
       if (emitting !== undefined) return this.#await(this.#stopwatch.excluding(emitting));
@@ -51,6 +58,13 @@ export class PendingEmits {
     if (this.#failure !== null) throw this.#failure.thrown;
   }
 
+  /** Writes the combined rows of a call that has returned, as a further emit. The others must be settled. */
+  flush(): void {
+    const writing = this.#combined?.flush();
+    // `settle` throws its error.
+    if (writing !== undefined) this.#await(this.#stopwatch.excluding(writing)).catch(() => {});
+  }
+
   async #await(emitting: Promise<void>): Promise<void> {
     this.#pending.add(emitting);
     try {
@@ -62,6 +76,15 @@ export class PendingEmits {
     } finally {
       this.#pending.delete(emitting);
     }
+  }
+}
+
+/** Like `emitInto`. */
+function combineInto(combined: CombinedEmits, given: unknown): Promise<void> | undefined {
+  try {
+    return combined.emit(given);
+  } catch (thrown) {
+    return Promise.reject(thrown);
   }
 }
 

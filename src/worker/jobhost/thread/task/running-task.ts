@@ -17,14 +17,19 @@ import type { CallTimers } from '../../protocol/work-timer.ts';
 import { CallBounds } from './call-bounds.ts';
 import { CallSizer, COMPUTING_CALL_MS } from './call-sizer.ts';
 import { CallStopwatch, STOPPED_WATCH } from './call-stopwatch.ts';
+import type { CombinedEmits } from './combined-emits.ts';
 import type { LateEmitWatch } from './late-emits.ts';
 import type { Performer } from './task-each.ts';
 import { type RunningTaskOptions, TaskState } from './task-state.ts';
 import { CallState, WorkCall } from './work-call.ts';
 
+export type Combine = (task: TaskState) => CombinedEmits;
+
 interface Performance extends Performer {
   /** Whether the code gets plain values. Defaults to false. */
   readonly isPlain?: boolean;
+  /** Makes the combiner of a call, if the job's Master takes combined rows. */
+  readonly combine?: Combine | undefined;
   readonly lateEmits?: LateEmitWatch | undefined;
   /** Whether the sizes of the calls must not depend on time, as in a test. They then double. Defaults to false. */
   readonly isRepeatable?: boolean;
@@ -191,9 +196,13 @@ export class RunningTask {
       : { start, end: cursor.begun };
   }
 
-  #begin(bounds: CallBounds | null, performer: Performer): CallState {
-    this.#task.values.forgetTables();
-    this.#call = new CallState(this.#task, bounds, performer);
+  #begin(bounds: CallBounds | null, performance: Performance): CallState {
+    const task = this.#task;
+    // A call without bounds acknowledges each piece alone, so it has nothing to combine.
+    const combined = (bounds && performance.combine?.(task)) ?? null;
+    task.cursor.beforeAcknowledge = combined && (() => combined.write());
+    task.values.forgetTables();
+    this.#call = new CallState(task, bounds, performance, combined);
     return this.#call;
   }
 
@@ -204,6 +213,8 @@ export class RunningTask {
     try {
       mistakes.workReturned(await work(this.createContext(call)));
       if (call.each !== null) await call.each.ended;
+      if (!call.emits.isSettled) await call.emits.settle();
+      call.emits.flush();
       if (!call.emits.isSettled) await call.emits.settle();
     } catch (thrown) {
       call.stopwatch.stop();

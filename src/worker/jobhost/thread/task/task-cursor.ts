@@ -52,6 +52,8 @@ const HELD_MS_MAX = 500;
 export class TaskCursor {
   /** The outputs of the task, once it has any. They are sealed before a report. */
   data: Pick<TaskData, 'acknowledged' | 'hasAnnounced' | 'heldBytes' | 'seal'> | null = null;
+  /** Writes the rows that the current call holds back. If it throws, no point is acknowledged. */
+  beforeAcknowledge: (() => void) | null = null;
   /** The current point has emitted rows, so no segment can be sealed before it is acknowledged. */
   hasOpenRows = false;
   /** The next point that exists, if the code has named it with `skipTo`. */
@@ -221,6 +223,7 @@ export class TaskCursor {
   /** @param gapMsMin the least time between the last report and one for these points */
   acknowledge(cursor = this.#begun, gapMsMin = 0): void {
     if (cursor === this.#acknowledged) return;
+    this.beforeAcknowledge?.();
     this.#acknowledged = cursor;
     this.hasOpenRows = false;
     this.#options.progress.acknowledge(cursor);

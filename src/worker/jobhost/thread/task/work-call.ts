@@ -30,6 +30,7 @@ import type { Delivery } from '../../../../state/model/job-types.ts';
 import type { CallTimers } from '../../protocol/work-timer.ts';
 import type { CallBounds } from './call-bounds.ts';
 import { STOPPED_WATCH, type Stopwatch } from './call-stopwatch.ts';
+import type { CombinedEmits } from './combined-emits.ts';
 import { eachPiece, RowIterator } from './input-rows.ts';
 import { PendingEmits } from './pending-emits.ts';
 import { PieceLoop } from './piece-loop.ts';
@@ -59,13 +60,13 @@ export class CallState {
   #abort: AbortController | null = null;
   readonly #passStop = (): void => this.#abort?.abort(this.task.signal.reason);
 
-  constructor(task: TaskState, bounds: CallBounds | null, performer: Performer) {
+  constructor(task: TaskState, bounds: CallBounds | null, performer: Performer, combined: CombinedEmits | null) {
     this.task = task;
     this.bounds = bounds;
     this.performer = performer;
     this.stopwatch = bounds?.stopwatch ?? STOPPED_WATCH;
     this.first = task.cursor.begun;
-    this.emits = new PendingEmits(task, this.stopwatch);
+    this.emits = new PendingEmits(task, this.stopwatch, combined);
     this.loop = new PieceLoop(task, bounds, this.emits, () => this.refuse('a loop'));
   }
 
@@ -336,7 +337,7 @@ export class WorkCall implements BatchTask, BundledTask<Metadata> {
     if (each !== null || acknowledged === begun || hasEnded) return Promise.reject(mistakes.refuse(rows));
     this.#call.hasEmittedAfterStop ||= loop.state === 'stopped';
     const start = loop.state === 'open' || bounds === null ? Math.max(loop.pieceStart, acknowledged) : acknowledged;
-    return emits.emit(rows, { start, end: begun, since: acknowledged });
+    return emits.emit(rows, { start, end: begun, since: acknowledged }, true);
   }
 
   #refuseEmit(): Promise<void> {
