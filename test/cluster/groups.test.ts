@@ -49,32 +49,17 @@ test('kills of a worker and of the leader change no group, and neither does a ru
   };
   await progress();
   await cluster.signal('w1', 'SIGKILL');
+  const { Sales } = await import(join(FOLDER, 'index.js'));
+  const stop = new AbortController();
+  const running = runner({ urls, worker: 'runner', types: { sales: Sales }, signal: stop.signal });
+  await Promise.race([progress(), running]).finally(() => stop.abort());
+  await running;
   cluster.start('w1');
   await progress();
   await cluster.signal(await cluster.leader(), 'SIGKILL');
   await progress();
-  let runnerCalls = 0;
-  const { Sales } = await import(join(FOLDER, 'index.js'));
-  const stop = new AbortController();
-  const running = runner({
-    urls,
-    worker: 'runner',
-    signal: stop.signal,
-    types: {
-      sales: (task) => {
-        runnerCalls++;
-        return new Sales().work(task);
-      },
-    },
-  });
-  try {
-    await cluster.until('a task of the runner', async () => runnerCalls > 0 || null);
-    await client.set(id, { pointsPerSecond: null });
-    expect(await fixture.finished(id)).toMatchObject({ state: 'done' });
-  } finally {
-    stop.abort();
-    await running;
-  }
+  await client.set(id, { pointsPerSecond: null });
+  expect(await fixture.finished(id)).toMatchObject({ state: 'done' });
   const { stdout } = await fixture.polaris(['job', 'result', id, '-o', 'jsonl'], ['n1', 'n2', 'n3']);
   expect(parseLines(stdout)).toEqual(inLoop(end));
 });

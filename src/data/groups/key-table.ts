@@ -6,6 +6,9 @@ import { KeyList } from './key-list.ts';
 
 /** At most this share of the slots is used, so that a search ends after few of them. */
 const LOAD_MAX = 0.6;
+/** A larger table does not fit into the processor's cache. The memory for this many keys is then fetched at once. */
+const CACHED_GROUPS_MAX = 8_192;
+const PREFETCHED_KEYS = 256;
 
 /** The group of a key that belongs to another partition. */
 export const SKIPPED = -1;
@@ -25,6 +28,8 @@ export class KeyTable {
   #slots = new Int32Array(2);
   /** The number of keys that have a slot. */
   #placedCount = 0;
+  /** Takes what `#prefetch` reads, or V8 would drop the reads. */
+  readonly #fetched = new Int32Array(PREFETCHED_KEYS);
 
   constructor(names: readonly string[]) {
     this.list = new KeyList(names);
@@ -38,8 +43,11 @@ export class KeyTable {
     list.reserve(list.count + count);
     const slots = this.#slotsFor(list.count + count);
     const mask = slots.length - 2;
+    const isLarge = list.count > CACHED_GROUPS_MAX;
     for (let at = 0; at < count; at++) {
       const hash = hashes[at]!;
+      if (isLarge && at % PREFETCHED_KEYS === 0)
+        this.#prefetch(hashes.subarray(at, Math.min(count, at + PREFETCHED_KEYS)));
       if (partition.count > 1 && partitionOf(hash, partition.count) !== partition.index) {
         groups[at] = SKIPPED;
         continue;
@@ -64,24 +72,39 @@ export class KeyTable {
     this.#placedCount = 0;
   }
 
+  /** Reads the slots and keys that a search will need. These loops have no branches, so their cache misses overlap. */
+  #prefetch(hashes: Int32Array): void {
+    const { starts, words } = this.list;
+    const slots = this.#slots;
+    const fetched = this.#fetched;
+    const mask = slots.length - 2;
+    for (let at = 0; at < hashes.length; at++) fetched[at] = slots[(hashes[at]! & mask) + 1]!;
+    for (let at = 0; at < hashes.length; at++) fetched[at] = starts[fetched[at]!]!;
+    for (let at = 0; at < hashes.length; at++) fetched[at] = words[Math.max(fetched[at]! - 1, 0)]!;
+  }
+
   /** Returns slots that have all keys of the list, and room for this many. */
   #slotsFor(count: number): Int32Array {
     const length = 2 * 2 ** Math.ceil(Math.log2(count / LOAD_MAX + 1));
     if (length > this.#slots.length) {
+      // In the order of their old slots, the keys fill the new ones nearly in order too.
+      const old = this.#slots;
       this.#slots = new Int32Array(length);
-      this.#placedCount = 0;
+      for (let slot = 0; slot < old.length; slot += 2)
+        if (old[slot + 1] !== 0) place(this.#slots, old[slot]!, old[slot + 1]! - 1);
     }
     const slots = this.#slots;
-    const mask = slots.length - 2;
-    const { hashes } = this.list;
-    for (let group = this.#placedCount; group < this.list.count; group++) {
-      let slot = hashes[group]! & mask;
-      while (slots[slot + 1] !== 0) slot = (slot + 2) & mask;
-      slots[slot] = hashes[group]!;
-      slots[slot + 1] = group + 1;
-    }
+    for (let group = this.#placedCount; group < this.list.count; group++) place(slots, this.list.hashes[group]!, group);
     return slots;
   }
+}
+
+function place(slots: Int32Array, hash: number, group: number): void {
+  const mask = slots.length - 2;
+  let slot = hash & mask;
+  while (slots[slot + 1] !== 0) slot = (slot + 2) & mask;
+  slots[slot] = hash;
+  slots[slot + 1] = group + 1;
 }
 
 /** Mixes the hash again, so that the keys of a partition still use all slots. */

@@ -1,12 +1,13 @@
 /**
  * TableIndex: a hash index over one column of a table. It holds only row numbers, in typed arrays, and builds a row when
- * job code asks for it. So it takes 16 to 36 bytes per row, and nothing of the heap.
+ * job code asks for it. So it takes at most 28 bytes per row, and nothing of the heap.
  *
  * Invariant: the rows of a key are chained in the order of the table.
  */
 import { inspect } from 'node:util';
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
+import type { Range } from '../../base/types.ts';
 import { isHidden, ORIGINAL_COLUMN } from '../rows/plain-rows.ts';
 import { IndexedRows } from './indexed-rows.ts';
 import type { Lookup } from './lookup.ts';
@@ -14,6 +15,8 @@ import { formOf, hashOf, KINDS, kindOfKey, kindsText } from './lookup-keys.ts';
 
 /** At most this share of the slots is used, so that a search ends after few of them. */
 const LOAD_MAX = 2 / 3;
+/** Integer keys are their own slots if their range is at most this many times their count. That saves cache misses. */
+const DENSE_RANGE_MAX = 4;
 
 /**
  * @param table the name of the table, for messages
@@ -36,8 +39,13 @@ export function lookupOf(batches: readonly RecordBatch[], table: string, column:
 class TableIndex {
   readonly #rows: IndexedRows;
   readonly #place: string;
-  /** Pairs of a hash and a first row. The row counts from 1, is 0 in a free slot, and is negative if more follow. */
+  /**
+   * Each slot has the first row of its key. The row counts from 1, is 0 in a free slot, and is negative if more follow.
+   * Unless the keys are dense, the hash of the key precedes it.
+   */
   readonly #slots: Int32Array;
+  /** The range of the keys if they are dense integers, and otherwise null. The slot after theirs stays free. */
+  readonly #dense: Range | null;
   /** The next row with the same key, counted from 1. Null while all keys differ. */
   #next: Int32Array | null = null;
   #kinds = 0;
@@ -45,7 +53,10 @@ class TableIndex {
   constructor(rows: IndexedRows, place: string) {
     this.#rows = rows;
     this.#place = place;
-    this.#slots = new Int32Array(2 * 2 ** Math.ceil(Math.log2(rows.count / LOAD_MAX + 1)));
+    const dense = denseRangeOf(rows);
+    const hashedLength = 2 * 2 ** Math.ceil(Math.log2(rows.count / LOAD_MAX + 1));
+    this.#dense = dense;
+    this.#slots = new Int32Array(dense === null ? hashedLength : dense.end - dense.start + 1);
     for (let row = rows.count - 1; row >= 0; row--) this.#prepend(row);
   }
 
@@ -72,8 +83,8 @@ class TableIndex {
     if (kind === KINDS.objects) throw new PolarisError('BAD_DATA', `${this.#place} has ${notAKey(key)}`);
     this.#kinds |= kind;
     const slot = this.#slotOf(key, kind);
-    const later = this.#slots[slot + 1]!;
-    this.#slots[slot + 1] = later === 0 ? row + 1 : -(row + 1);
+    const later = this.#slots[slot]!;
+    this.#slots[slot] = later === 0 ? row + 1 : -(row + 1);
     if (later === 0) return;
     this.#next ??= new Int32Array(this.#rows.count);
     this.#next[row] = Math.abs(later);
@@ -83,15 +94,21 @@ class TableIndex {
   #slotOf(key: unknown, kind: number): number {
     const slots = this.#slots;
     const form = formOf(key);
+    if (this.#dense !== null) {
+      const { start, end } = this.#dense;
+      const isInside =
+        kind === KINDS.numbers && Number.isInteger(form) && (form as number) >= start && (form as number) < end;
+      return (isInside ? (form as number) : end) - start;
+    }
     const hash = hashOf(form);
-    const mask = slots.length - 2;
-    let slot = hash & mask;
-    for (; slots[slot + 1] !== 0; slot = (slot + 2) & mask) {
-      if (slots[slot] !== hash) continue;
-      const other = this.#rows.cell(Math.abs(slots[slot + 1]!) - 1);
+    const mask = slots.length - 1;
+    let slot = (hash & mask) | 1;
+    for (; slots[slot] !== 0; slot = (slot + 2) & mask) {
+      if (slots[slot - 1] !== hash) continue;
+      const other = this.#rows.cell(Math.abs(slots[slot]!) - 1);
       if (other === key || (kindOfKey(other) === kind && formOf(other) === form)) return slot;
     }
-    slots[slot] = hash;
+    slots[slot - 1] = hash;
     return slot;
   }
 
@@ -100,7 +117,7 @@ class TableIndex {
     const kind = kindOfKey(key);
     if (kind === KINDS.none) return 0;
     if (kind === KINDS.objects) throw new PolarisError('BAD_DATA', `the key for ${this.#place} is ${notAKey(key)}`);
-    const first = this.#slots[this.#slotOf(key, kind) + 1]!;
+    const first = this.#slots[this.#slotOf(key, kind)]!;
     if (first === 0 && (this.#kinds & ~kind) !== 0) this.#checkMiss(key, kind);
     return first;
   }
@@ -108,11 +125,26 @@ class TableIndex {
   /** Refuses a key that has found nothing only because of its kind. */
   #checkMiss(key: unknown, kind: number): void {
     const other = (this.#kinds & kind) === 0 ? null : otherSpelling(key);
-    if (other === undefined || (other !== null && this.#slots[this.#slotOf(other, kindOfKey(other)) + 1] === 0)) return;
+    if (other === undefined || (other !== null && this.#slots[this.#slotOf(other, kindOfKey(other))] === 0)) return;
     const has = other === null ? kindsText(this.#kinds) : shown(other);
     const advice = `convert the key, or store both columns with one type, as with --types NAME:utf8`;
     throw new PolarisError('BAD_DATA', `${this.#place} has ${has}, so the key ${shown(key)} finds nothing: ${advice}`);
   }
+}
+
+function denseRangeOf(rows: IndexedRows): Range | null {
+  let least = Number.POSITIVE_INFINITY;
+  let greatest = Number.NEGATIVE_INFINITY;
+  for (let row = 0; row < rows.count; row++) {
+    const key = rows.cell(row) as number | null;
+    if (key === null) continue;
+    if (!Number.isSafeInteger(key)) return null;
+    least = Math.min(least, key);
+    greatest = Math.max(greatest, key);
+  }
+  return least <= greatest && greatest - least < DENSE_RANGE_MAX * rows.count
+    ? { start: least, end: greatest + 1 }
+    : null;
 }
 
 /** Returns a number as text, and the text of a number as that number. */

@@ -23,6 +23,8 @@ function indexOf(rows: readonly object[], sizes = [rows.length]): Lookup {
 
 const small = fc.integer({ min: -20, max: 20 });
 const KEYS: fc.Arbitrary<unknown>[] = [
+  small,
+  fc.integer({ min: -500, max: 500 }),
   fc.oneof(small, small.map(BigInt), fc.constantFrom(-0, 0.5, 2 ** 53, 2n ** 53n, 2n ** 53n + 1n, 10n ** 400n)),
   fc.oneof(fc.string({ maxLength: 2 }), fc.constantFrom('é', '😀', '\ud800', '__proto__')),
   small.map((ms) => new Date(ms)),
@@ -80,6 +82,12 @@ test('in a column of text and numbers, a key throws only if it is there in the o
   expect([7, 'A1', '8', 9, '9', 'B2'].map((key) => index.all(key).length)).toEqual([1, 1, 1, 0, 0, 0]);
   expect(() => index.get('7')).toThrow("has 7, so the key '7' finds nothing");
   expect(() => index.get(8)).toThrow("has '8', so the key 8 finds nothing");
+});
+
+test('among dense integers, only an equal number or bigint finds a row', () => {
+  const index = indexOf([-1, 0, 2].map((key) => ({ key })));
+  expect([-2, -1, -0, 0.5, 1, 2n, 3, 2n ** 70n].map((key) => index.all(key).length)).toEqual([0, 1, 1, 0, 0, 1, 0, 0]);
+  expect(() => index.get(new Date(2))).toThrow('has numbers');
 });
 
 test('times that differ by microseconds are different keys', () => {
