@@ -15,6 +15,7 @@ import { retryAfterText } from '../../../../base/services/retry-after.ts';
 import type { TaskServices } from '../../../../base/services/services.ts';
 import { parseJobRate, perSecond, type Units } from '../../../../base/services/spending.ts';
 import type { Epoch, JobId, Json, NodeId, Point, Range } from '../../../../base/types.ts';
+import type { Lookup } from '../../../../data/lookups/lookup.ts';
 import type { Rows } from '../../../../data/rows/plain-rows.ts';
 import type { FunctionCallee } from '../../../../jobtype/calls/function-callee.ts';
 import type { BundledTask, ThreadWindow } from '../../../../jobtype/calls/task-window.ts';
@@ -29,6 +30,7 @@ import type { Delivery } from '../../../../state/model/job-types.ts';
 import type { CallTimers } from '../../protocol/work-timer.ts';
 import type { CallBounds } from './call-bounds.ts';
 import { STOPPED_WATCH, type Stopwatch } from './call-stopwatch.ts';
+import type { CombinedEmits } from './combined-emits.ts';
 import { eachPiece, RowIterator } from './input-rows.ts';
 import { PendingEmits } from './pending-emits.ts';
 import { PieceLoop } from './piece-loop.ts';
@@ -58,13 +60,13 @@ export class CallState {
   #abort: AbortController | null = null;
   readonly #passStop = (): void => this.#abort?.abort(this.task.signal.reason);
 
-  constructor(task: TaskState, bounds: CallBounds | null, performer: Performer) {
+  constructor(task: TaskState, bounds: CallBounds | null, performer: Performer, combined: CombinedEmits | null) {
     this.task = task;
     this.bounds = bounds;
     this.performer = performer;
     this.stopwatch = bounds?.stopwatch ?? STOPPED_WATCH;
     this.first = task.cursor.begun;
-    this.emits = new PendingEmits(task, this.stopwatch);
+    this.emits = new PendingEmits(task, this.stopwatch, combined);
     this.loop = new PieceLoop(task, bounds, this.emits, () => this.refuse('a loop'));
   }
 
@@ -311,6 +313,20 @@ export class WorkCall implements BatchTask, BundledTask<Metadata> {
     return this.#call.stopwatch.excluding(table, true) as Promise<T>;
   }
 
+  lookup<T = Record<string, unknown>>(table: string, column: string): Promise<Lookup<T>> {
+    if (typeof table !== 'string' || typeof column !== 'string')
+      return Promise.reject(
+        new PolarisError(
+          'BAD_OPTION',
+          "lookup() takes a table's name and one column, as in lookup('prices', 'product')",
+        ),
+      );
+    const task = this.#task;
+    const lookup = task.values.lookup(table, column, async () => task.requireData().table(table));
+    const given = lookup instanceof Promise ? this.#call.stopwatch.excluding(lookup, true) : Promise.resolve(lookup);
+    return given as Promise<Lookup<T>>;
+  }
+
   emit(rows: Rows | RecordBatch | Table): Promise<void> {
     const { each, loop, bounds, emits, endedAt } = this.#call;
     const { cursor, mistakes } = this.#task;
@@ -321,7 +337,7 @@ export class WorkCall implements BatchTask, BundledTask<Metadata> {
     if (each !== null || acknowledged === begun || hasEnded) return Promise.reject(mistakes.refuse(rows));
     this.#call.hasEmittedAfterStop ||= loop.state === 'stopped';
     const start = loop.state === 'open' || bounds === null ? Math.max(loop.pieceStart, acknowledged) : acknowledged;
-    return emits.emit(rows, { start, end: begun, since: acknowledged });
+    return emits.emit(rows, { start, end: begun, since: acknowledged }, true);
   }
 
   #refuseEmit(): Promise<void> {
