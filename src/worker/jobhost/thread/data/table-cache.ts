@@ -35,6 +35,11 @@ export class SharedTable {
     this.#batches = batches;
   }
 
+  /** The stored batches, with their hidden columns. */
+  get batches(): readonly RecordBatch[] {
+    return this.#batches;
+  }
+
   /** All tasks get the same object. */
   get arrow(): Table {
     this.#arrow ??= viewedTable(this.#batches.map((batch) => withObjects(withoutExact(withoutOriginals(batch)))));
