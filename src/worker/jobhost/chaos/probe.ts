@@ -58,6 +58,8 @@ export async function workProbed<Task extends ProbedTask>(
       return typeof value === 'function' ? value.bind(target) : value;
     },
   });
+  // Once this call has emitted, the outputs of earlier calls cannot be committed until it returns.
+  if (probe.mayHold) await task.untilCommitted();
   const returned = await work(view);
   probe.hold();
   return returned;
@@ -85,6 +87,12 @@ class Probe {
     this.#attempt = attempt;
     this.#journal = journal;
     this.#barrier = readBarrier(dir);
+  }
+
+  /** Whether the barrier may lie within the task. */
+  get mayHold(): boolean {
+    const { point } = this.#barrier;
+    return point !== null && point < this.#attempt.end;
   }
 
   /** Returns the methods that replace those of the task. */
