@@ -41,6 +41,7 @@ test('a type has the working directory and its packages, and continues in a fold
     {
       '.gitignore': 'node_modules\n.env',
       '.env': '19',
+      'package.json': '{ "type": "module" }',
       'node_modules/classic-level': { link: join(PACKAGE_DIR, 'node_modules/classic-level') },
       'src/tax.ts': "import fs from 'node:fs'; export const tax: string = fs.readFileSync('.env', 'utf8');",
       'jobs/mail/plugin.mjs': "export default 'plugin';",
@@ -101,25 +102,77 @@ test('--amend runs the remaining rows of a type with its edited code', nightly()
   expect(await run(dir, {}, '--amend')).toMatchObject({ exit: 0, stdout: 'value\nabcde\nABcde\n' });
 });
 
-test('an edited module does not reach a running type, and an edited file keeps it from being verified', async () => {
-  const dir = project({
+/** The type runs this script before its second point, and exits, so that the job imports it in a new thread. */
+function editing(script: string): Record<string, string> {
+  const edit = "(point === 1 && !fs.existsSync('edited') && process.exit(execSync('sh edit.sh').length + 1)";
+  return {
     'jobs/mail/text.js': "export const text = 'old';",
+    'jobs/mail/late.mjs': "export default 'old';",
     'jobs/mail/greeting.txt': 'old',
-    // The exit makes the job import the type in a new thread.
     'jobs/mail/index.js': client(
-      "(point === 1 && !fs.existsSync('edited') && edit(), text + ' ' + fs.readFileSync('jobs/mail/greeting.txt'))",
-      `import { text } from './text.js';
-      import { execSync } from 'node:child_process';
-      function edit() {
-        execSync('sh edit.sh');
-        process.exit(1);
-      }`,
+      `${edit}, [text, (await load('./late.mjs')).default, fs.readFileSync('jobs/mail/greeting.txt')].join(' '))`,
+      `import { text } from './text.js'; import { execSync } from 'node:child_process';
+      const load = (name) => import(name);`,
     ),
-    'edit.sh': `cd jobs/mail; echo "export const text = 'new';" > text.js; printf newer > greeting.txt; touch ../../edited`,
-  });
+    'edit.sh': `touch edited; cd jobs/mail; ${script}`,
+  };
+}
+
+test.each([
+  ['text.js', 'new old old'],
+  ['late.mjs', 'old new old'],
+])('a new thread refuses an edited %s, and --amend continues with it', async (file, second) => {
+  const dir = project(editing(`sed s/old/new/ ${file} > next; mv next ${file}`));
   const { exit, stdout, stderr } = await run(dir);
-  expect([exit, stdout]).toEqual([3, 'value\nold old\nold newer\n']);
+  expect([exit, stdout]).toEqual([7, 'value\nold old old\n']);
+  expect(stderr).toContain(`${file} has changed since the run started: restart the command`);
+  expect((await run(dir)).stderr).toMatch(/nothing ran.*--amend/s);
+  expect(await run(dir, {}, '--amend')).toMatchObject({ exit: 0, stdout: `value\nold old old\n${second}\n` });
+});
+
+test('a file that is edited during the run keeps a type from being verified', async () => {
+  const { exit, stdout, stderr } = await run(project(editing('printf newer > greeting.txt')));
+  expect([exit, stdout]).toEqual([3, 'value\nold old old\nold old newer\n']);
   expect(lastLine(stderr)).toMatch(/^Not verified: jobs\/mail\/greeting.txt, .* between two rows/);
+});
+
+const TYPED = {
+  '.env': 'c',
+  'package.json': '{ "type": "commonjs" }',
+  'tsconfig.json': '{ "extends": "./base.json" }',
+  'base.json': '{ "compilerOptions": { "strict": true } }',
+  'node_modules/dual/package.json': '{ "version": "1", "exports": { "import": "./a.mjs", "require": "./a.cjs" } }',
+  'node_modules/dual/a.mjs': "export const build = 'esm';",
+  'node_modules/dual/a.cjs': "exports.build = 'commonjs';",
+  'src/text.ts': "export const text: string = 'a';",
+  'jobs/mail/index.ts':
+    client("text + '-' + build", "import { build } from 'dual'; import { text } from '../../src/text';") + MASTER,
+};
+
+test('TypeScript loads as under tsx, and only an edit that can change an answer is a change', async () => {
+  const dir = project(TYPED);
+  expect((await run(dir, FAILS)).stderr).toContain('1 × jobs/mail/index.ts:5 ');
+  for (const [path, from, to] of [
+    ['src/text.ts', "'a'", "'b'"],
+    ['package.json', 'commonjs', 'module'],
+    ['base.json', 'true', 'false'],
+    ['node_modules/dual/package.json', '1', '2'],
+  ] as const) {
+    writeFileSync(join(dir, path), TYPED[path].replace(from, to));
+    expect((await run(dir)).stderr, path).toMatch(/nothing ran.*--amend/s);
+    writeFileSync(join(dir, path), TYPED[path]);
+  }
+  writeFileSync(join(dir, 'src/text.ts'), "// A comment.\nexport const text = 'a';");
+  writeFileSync(join(dir, 'package.json'), '{ "type": "commonjs", "scripts": {} }');
+  expect(await run(dir)).toMatchObject({ exit: 0, stdout: 'values,folder\na-commonjs a-commonjs,c\n' });
+});
+
+test('--amend continues a type with a Master, whose old code is gone', async () => {
+  const dir = project(TYPED);
+  await run(dir, FAILS);
+  writeFileSync(join(dir, 'src/text.ts'), "export const text = 'b';");
+  const { exit, stdout, stderr } = await run(dir, {}, '--amend');
+  expect([exit, stdout], stderr).toEqual([0, 'values,folder\na-commonjs b-commonjs,c\n']);
 });
 
 test('a file that a type writes into its own folder is no change', nightly(), async () => {

@@ -18,6 +18,7 @@ import {
   LABEL_LENGTH_MAX,
   pythonEntry,
 } from '../../jobtype/code/manifest.ts';
+import { TYPE_LIST } from '../../jobtype/code/type-list.ts';
 import { versionWithFinderFiles } from '../upgrade/finder-files.ts';
 import { BUNDLE, bundleFiles } from './bundle.ts';
 import { bundleInPlace } from './bundle-in-place.ts';
@@ -168,7 +169,7 @@ async function scriptFunction(
   const entry = { path: realpathSync(path), name };
   const label = labelOf(name === undefined ? basename(path) : `${basename(path)}:${name}`);
   if (options.isInPlace === true && folder === null) {
-    const bundled = await bundleInPlace(entry, 'function', realpathSync(dirname(path)));
+    const bundled = await bundleInPlace(entry, realpathSync(dirname(path)));
     return { manifest: { kind: 'function', entry: IN_PLACE_ENTRY, label }, ...bundled, credentials: [] };
   }
   const list = listOf(entry.path, folder, dirname(entry.path), options);
@@ -232,12 +233,8 @@ async function jobType(path: string, folder: string | null, options: ArchiveOpti
 
 /** Returns null for a type of the kind `program`, whose command runs in the copy of its folder. */
 async function typeInPlace(entry: string, label: string, { cwd }: ArchiveOptions): Promise<ParsedCode | null> {
-  const [bundled, { describeInPlace }] = await Promise.all([
-    bundleInPlace({ path: realpathSync(entry) }, 'type', dirname(entry)),
-    import('./type-description.ts'),
-  ]);
-  const { description, warnings } = await describeInPlace(bundled.files, entry, cwd);
+  const { listInPlace } = await import('./list-in-place.ts');
+  const { description, ...listed } = await listInPlace(entry, cwd);
   if (description.kind === 'program') return null;
-  const manifest = { kind: 'type', entry: IN_PLACE_ENTRY, label, description } as const;
-  return { manifest, ...bundled, warnings, credentials: [] };
+  return { manifest: { kind: 'type', entry: TYPE_LIST, label, description }, ...listed, credentials: [] };
 }

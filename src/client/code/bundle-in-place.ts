@@ -1,6 +1,6 @@
 /**
- * Bundles the user's own modules for a function or job type that runs in place (jobtype/code/in-place.ts), and leaves
- * its packages to Node.js.
+ * Bundles the user's own modules for a function that runs in place (jobtype/code/in-place.ts), and leaves its packages
+ * to Node.js.
  *
  * The bundler accepts packages that Node.js refuses, such as TypeScript sources, or ES modules that import without an
  * extension. Those are bundled, as for a cluster.
@@ -13,8 +13,7 @@ import type { OnResolveArgs, OnResolveResult, Plugin, PluginBuild } from 'esbuil
 import { linkedModule, OF_THE_WORKER, packageNameIn } from '../../jobtype/code/compiler.ts';
 import { digestOf } from '../../jobtype/code/fingerprint.ts';
 import { IN_PLACE_ENTRY, inPlaceHeader, ORIGIN_URL } from '../../jobtype/code/in-place.ts';
-import { NAMED_FILES_LIST } from '../../worker/jobhost/function/opened-record.ts';
-import { type Bundled, buildFunction, buildType, type FunctionEntry, withoutComments } from './bundle.ts';
+import { type Bundled, buildFunction, type FunctionEntry, withoutComments } from './bundle.ts';
 import { loadSource } from './bundle-plugin.ts';
 import { SCRIPT_ARGUMENT } from './code-source.ts';
 import { namedFiles } from './module-places.ts';
@@ -41,10 +40,9 @@ const LINK_CHECK = `const { parentPort, workerData } = require('node:worker_thre
   Promise.all(workerData.map(links)).then((answers) => parentPort.postMessage(answers));`;
 
 /** @param origin real path @throws PolarisError BAD_CODE with file and line */
-export async function bundleInPlace(entry: FunctionEntry, kind: 'function' | 'type', origin: string): Promise<Bundled> {
+export async function bundleInPlace(entry: FunctionEntry, origin: string): Promise<Bundled> {
   const plugin = new InPlacePlugin(origin);
-  const builder = kind === 'function' ? buildFunction : buildType;
-  const build = () => builder(entry, { absWorkingDir: origin, conditions: NODE_CONDITIONS }, plugin.plugin);
+  const build = () => buildFunction(entry, { absWorkingDir: origin, conditions: NODE_CONDITIONS }, plugin.plugin);
   let built = await build();
   // Each round bundles at least one more of the installed files.
   while (await plugin.rejectUnlinkable()) built = await build();
@@ -61,10 +59,8 @@ export async function bundleInPlace(entry: FunctionEntry, kind: 'function' | 'ty
     own.map((path) => resolve(origin, path)),
   );
   const text = linkedModule(header, built, origin, (path) => relative(base, path));
-  const list = JSON.stringify([...new Set(named.map(({ path }) => relative(origin, path)))].sort());
-  const texts = Object.entries({ [IN_PLACE_ENTRY]: text, ...(kind === 'type' && { [NAMED_FILES_LIST]: list }) });
   return {
-    files: texts.map(([path, content]) => ({ path, content: Buffer.from(content), executable: false })),
+    files: [{ path: IN_PLACE_ENTRY, content: Buffer.from(text), executable: false }],
     syntax: { [digestOf(text)]: digestOf(header + (await withoutComments(built.code))) },
   };
 }

@@ -112,7 +112,7 @@ export async function buildFunction(
 }
 
 /** @throws PolarisError BAD_CODE with file and line */
-export function buildType(
+function buildType(
   { path }: FunctionEntry,
   where: Pick<CompileOptions, 'absWorkingDir' | 'conditions'>,
   plugin: Plugin,

@@ -52,6 +52,7 @@ const PYTHON_VARIABLE = '_POLARIS_WATCH';
  *
  * @param moreFolders folders to watch in addition to those of the command
  * @param scope returns the only files and folders that count if they are first read now, besides modules; null for all
+ * @param listed files that are not watched, since they are a part of the code's version
  * @throws errors of the disk
  */
 export function watchFiles(
@@ -59,6 +60,7 @@ export function watchFiles(
   job: JobId,
   moreFolders: readonly string[] = [],
   scope: Scope = () => null,
+  listed: ReadonlySet<string> = new Set(),
 ): (callee: FunctionCallee) => FunctionCallee {
   const given = watchOf(openedDir);
   if (openedDir === undefined || given === null) return (callee) => callee;
@@ -85,7 +87,9 @@ export function watchFiles(
   }
   const watcher = new FileWatcher(watch, record, scope);
   interceptCommands((command) => watcher.noticeCommand(command));
-  interceptOpens((path, use) => watcher.notice(path, use));
+  interceptOpens((path, use) => {
+    if (listed.size === 0 || !listed.has(resolve(path))) watcher.notice(path, use);
+  });
   return (callee) => ({ call: (series) => watcher.during(series, callee), abandon: () => callee.abandon() });
 }
 

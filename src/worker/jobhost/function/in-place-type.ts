@@ -1,21 +1,24 @@
 /**
- * Imports a job type that runs in place, and tracks the files that belong to its code.
+ * Imports a job type that runs in place, and tracks the files that it reads beside those of its list
+ * (jobtype/code/type-list.ts).
  *
  * The watcher cannot tell which files the rows of a Client name. So after the import it tracks only the type's folder
  * and the files that its modules name by a literal path.
  */
 import { readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
+import { orNull } from '../../../base/failures/or-null.ts';
 import type { JobId } from '../../../base/types.ts';
-import { IN_PLACE_ENTRY } from '../../../jobtype/code/in-place.ts';
+import type { TypeList } from '../../../jobtype/code/type-list.ts';
+import { isOwnFile } from '../loader/source-files.ts';
 import type { ModuleSetup } from '../protocol/host-messages.ts';
 import { type Exports, importModule } from '../protocol/job-module.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
-import { NAMED_FILES_LIST, watchOf } from './opened-record.ts';
+import { watchOf } from './opened-record.ts';
 
 type Setup = ModuleSetup<UnpackedCode>;
 
-/** A Master imports its type for each instance, and a module may be prepared only once. */
+/** A Master imports its type for each instance. The code in memory stays the same version, whatever is edited. */
 let imported: Exports | null = null;
 let isTracking = false;
 
@@ -27,32 +30,36 @@ let isTracking = false;
  * @throws as `importModule`
  */
 export async function importType(setup: Setup, job?: JobId): Promise<Exports> {
-  const code = inPlaceCode(setup);
-  if (code === null) return importModule(setup);
+  const { code, installed = [] } = setup;
+  if (code?.sourceDir === undefined) return importModule(setup);
   if (imported !== null) return imported;
-  const { InPlaceModule } = await import('./in-place-module.ts');
-  const module = new InPlaceModule(code);
-  if (job !== undefined) await track(code, job, module.folders, () => imported === null);
-  process.setSourceMapsEnabled(true);
-  imported = await module.import();
+  if (job !== undefined && !isTracking) await track(setup, code, job, () => imported === null);
+  const known = new Set(installed.map(({ path }) => path));
+  imported = await importModule(setup, (file) => {
+    if (isTracking && !known.has(file) && isOwnFile(file)) showToWatcher(file);
+    known.add(file);
+  });
   return imported;
 }
 
 /** Tracks the files that a Master or a Partition opens from now on. @throws errors of the disk */
 export async function trackTypeFiles(setup: Setup, job: JobId): Promise<void> {
-  const code = inPlaceCode(setup);
-  if (code !== null && !isTracking) await track(code, job, [], () => false);
+  if (setup.code?.sourceDir !== undefined && !isTracking) await track(setup, setup.code, job, () => false);
 }
 
-function inPlaceCode({ code }: Setup): UnpackedCode | null {
-  return code?.manifest.entry === IN_PLACE_ENTRY ? code : null;
-}
-
-async function track(code: UnpackedCode, job: JobId, folders: string[], isImporting: () => boolean): Promise<void> {
+async function track({ installed = [] }: Setup, code: UnpackedCode, job: JobId, isImporting: () => boolean) {
   const { watchFiles } = await import('./file-watcher.ts');
   const origin = watchOf(code.openedDir)?.entryFolder ?? '';
-  const named: string[] = JSON.parse(readFileSync(join(code.directory, NAMED_FILES_LIST), 'utf8'));
-  const own = ['.', ...named].map((path) => resolve(origin, path));
+  const list: TypeList = JSON.parse(readFileSync(join(code.directory, code.manifest.entry), 'utf8'));
+  const own = ['.', ...list.named].map((path) => resolve(origin, path));
+  const folders = list.files.flatMap(({ path, role }) => (role === 'module' ? dirname(resolve(origin, path)) : []));
+  const listed = new Set(installed.map(({ path }) => path));
   isTracking = true;
-  watchFiles(code, job, [...folders, ...own], () => (isImporting() ? null : own));
+  watchFiles(code, job, [...new Set([...folders, ...own])], () => (isImporting() ? null : own), listed);
+  if (isImporting()) for (const path of list.scripts) showToWatcher(resolve(origin, path));
+}
+
+/** The watcher sees only this thread's reads, and not those of import hooks, other threads or child processes. */
+function showToWatcher(file: string): void {
+  orNull(() => readFileSync(file));
 }

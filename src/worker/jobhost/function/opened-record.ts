@@ -26,9 +26,6 @@ export const SELECTED_FILES_MAX = 32;
  */
 export const WITHOUT_ORIGINALS = '.polaris/without-originals';
 
-/** In the archive of a job type that runs in place, this file lists what its modules name, relative to its folder. */
-export const NAMED_FILES_LIST = 'polaris-named-files.json';
-
 /** What the command tells the functions of its run. The paths are absolute and without links. */
 export interface Watch {
   /** The working directory of the command. The paths of the record are relative to it, so that it may be moved. */

@@ -15,6 +15,8 @@ export const IMPORTED_FILES_MAX = 100_000;
 export class ImportWalk {
   /** The real paths of the user's files, and of the TypeScript of packages. */
   readonly files = new Set<string>();
+  /** The JavaScript of packages that these files import. */
+  readonly ofPackages = new Set<string>();
   /** Paths at which a missing import would be found. */
   readonly missing = new Set<string>();
   /** Whether a file imports Polaris or Arrow of the worker. */
@@ -67,6 +69,7 @@ export class ImportWalk {
         this.#importers.set(file, [importer]);
       if (isProvided(file)) this.usesProvided = true;
       else if (isOwnFile(file) || hasSourceExtension(file)) reached.push(file);
+      else this.ofPackages.add(file);
     }
     return reached;
   }

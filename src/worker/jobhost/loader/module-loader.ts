@@ -1,6 +1,6 @@
 /**
- * ModuleLoader: imports an installed job type that has a snapshot. tsx loads a type with TypeScript, and Node.js any
- * other. The hooks of Polaris only add the provided packages, and refuse files that have changed.
+ * ModuleLoader: imports a job type that has a snapshot, installed or in place. tsx loads a type with TypeScript, and
+ * Node.js any other. The hooks of Polaris only add the provided packages, and refuse files that have changed.
  *
  * An older Node.js runs import hooks in a further thread, which takes 60 ms and 8 MB. So JavaScript that needs no hooks
  * is imported without a loader, and a spare thread starts its hooks ahead.
@@ -43,18 +43,26 @@ export class ModuleLoader {
   readonly #ready: Promise<unknown>;
   readonly #edges: ImportEdge[] = [];
 
-  /** A thread has one job type, and so one loader. */
-  static ofThread(setup: HooksSetup): ModuleLoader {
-    ModuleLoader.#ofThread ??= new ModuleLoader(setup);
+  /**
+   * A thread has one job type, and so one loader.
+   *
+   * @param onImport gets the file of each observed import, which `edges` then lacks
+   */
+  static ofThread(setup: HooksSetup, onImport?: (file: string) => void): ModuleLoader {
+    ModuleLoader.#ofThread ??= new ModuleLoader(setup, onImport);
     return ModuleLoader.#ofThread;
   }
 
-  private constructor(setup: HooksSetup) {
+  private constructor(setup: HooksSetup, onImport?: (file: string) => void) {
     const { tsx, requiredModules } = setup.snapshot;
     const pinned = new PinnedFiles(setup.installed, setup.snapshot);
     startHooksThread();
     hooksPort?.postMessage(setup);
-    const observe = (edge: ImportEdge): void => void (setup.isObserved && this.#edges.push(edge));
+    const observe = (edge: ImportEdge): void => {
+      if (onImport !== undefined) onImport(edge[1]);
+      else if (setup.isObserved) this.#edges.push(edge);
+    };
+    if (onImport !== undefined) hooksPort?.on('message', observe).unref();
     registerHooks?.(importHooks(() => pinned, observe));
     addRequireHooks(pinned);
     this.#hasTsx = tsx !== null;

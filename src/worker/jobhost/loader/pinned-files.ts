@@ -53,7 +53,7 @@ export class PinnedFiles {
 
   #messageFor({ path }: InstalledFile): string {
     return this.#snapshot.isLocal
-      ? `${path} has changed since the run started: restart the command`
+      ? changedInRun(path)
       : `${path} has changed since the node started: restart the node, or put the file back`;
   }
 
@@ -83,6 +83,10 @@ export class PinnedFiles {
     }
     this.#lateBytes = end;
   }
+}
+
+export function changedInRun(path: string): string {
+  return `${path} has changed since the run started: restart the command`;
 }
 
 export function parseLateList(text: string): LateFile[] {

@@ -43,6 +43,7 @@ import { SetUpError } from '../protocol/set-up.ts';
 import { authorsTrace, placeIn } from '../protocol/source-lines.ts';
 import { preload, threadData } from '../protocol/thread-data.ts';
 import { threadZone } from '../protocol/time-zone.ts';
+import { sourceDirOf } from '../protocol/unpacked-code.ts';
 import { type CalledMaster, type MasterExports, newMaster } from './called-master.ts';
 import { FieldChanges, FieldGuard, LostFieldError } from './field-guard.ts';
 import { checkPlainMetadata } from './plain-metadata.ts';
@@ -138,7 +139,7 @@ async function run(order: MasterOrder): Promise<void> {
       waitReason(thrown) !== null || (thrown instanceof SetUpError && !thrown.isLasting)
         ? 'SERVICE_UNAVAILABLE'
         : known;
-    const place = code === null && setup.code !== undefined ? placeIn(thrown, setup.code.directory) : '';
+    const place = code === null && setup.code !== undefined ? placeIn(thrown, sourceDirOf(setup.code)) : '';
     const message = (errorText(thrown) || 'the Master threw something without a message') + adviceFor(thrown);
     // A bundled Master puts what matters of a cause into its message.
     const error = place + message + (code === null && !runsBundledCode(setup) ? causesAfter(message, thrown) : '');

@@ -18,7 +18,7 @@ import { errorText, PolarisError } from '../../../base/errors.ts';
 import { roomBytes } from '../../../base/system/disk-space.ts';
 import { KIB, MIB } from '../../../base/units.ts';
 import type { Archive } from '../../../jobtype/code/archive.ts';
-import { IN_PLACE_ENTRY } from '../../../jobtype/code/in-place.ts';
+import { TYPE_LIST } from '../../../jobtype/code/type-list.ts';
 import type { TaskBlobs } from '../../../protocol/interfaces/env.ts';
 import { measureDisk, withRoom } from '../../../raft/store/disk-room.ts';
 import { isFunction, type JobCode } from '../../../state/model/job-code.ts';
@@ -27,6 +27,7 @@ import type { CachedCode, CodeSetup } from '../protocol/code-folder.ts';
 import { SetUpError } from '../protocol/set-up.ts';
 import { removeFolder, unpack } from './code-files.ts';
 import { ROOT_PREFIX, removeCopy, removeRoot, rootsIn, WRITTEN } from './code-removal.ts';
+import { type PinnedType, pinInPlace } from './in-place-pins.ts';
 import { linkWorkerPackages } from './worker-packages.ts';
 
 /** Maximum number of unused versions in the cache: enough for the jobs and schedules of a busy day. */
@@ -57,8 +58,8 @@ export interface CodeCacheOptions {
 
 /** One host's hold on a cached version, with the folder for its copy. */
 interface CodeLease {
-  /** Rejects with a SetUpError. */
-  readonly ready: Promise<CodeSetup>;
+  /** Rejects with a SetUpError. `pinned` is set for a job type that runs in place. */
+  readonly ready: Promise<CodeSetup & Partial<Pick<PinnedType, 'pinned'>>>;
   /** The cached files may be damaged, so the next lease fetches them again. */
   discard(): void;
   /** The host has ended: removes its folder, and keeps what the job has written there. Called once. */
@@ -105,11 +106,20 @@ export class CodeCache {
       const { manifest } = cached;
       const directory = join(this.#openRoot(), name);
       const { localCwd, dataDir } = this.#options;
-      const isInPlace = manifest.entry === IN_PLACE_ENTRY || (isFunction(manifest) && manifest.hasFolder !== true);
+      const lateList = join(this.#openRoot(), `${cached.version}.late.jsonl`);
+      const inPlace = manifest.entry === TYPE_LIST ? await pinInPlace(cached.source, dataDir, lateList) : null;
+      const isInPlace = inPlace !== null || (isFunction(manifest) && manifest.hasFolder !== true);
       const local = isInPlace ? localCwd : undefined;
       const watched = localCwd === undefined ? {} : { openedDir: openedDirOf(dataDir) };
       const keptIn = join(this.#writtenDir, name);
-      return { ...cached, ...watched, directory, keptIn, cwd: local ?? join(directory, manifest.cwd ?? '') };
+      return {
+        ...cached,
+        ...watched,
+        ...inPlace,
+        directory,
+        keptIn,
+        cwd: local ?? join(directory, manifest.cwd ?? ''),
+      };
     });
     entry.unpacked.catch(discard);
     return {

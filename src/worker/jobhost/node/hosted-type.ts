@@ -12,6 +12,7 @@ import type { JobTypeInfo } from '../../../state/model/job-type.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { failedSetUp, type SetUpError } from '../protocol/set-up.ts';
 import { relativeTo } from '../protocol/source-lines.ts';
+import { sourceDirOf } from '../protocol/unpacked-code.ts';
 import type { CodeCache } from './code-cache.ts';
 import type { LoadedType, LoadedTypes } from './type-loader.ts';
 
@@ -74,9 +75,10 @@ export function openModule(
       if (lease === undefined)
         return ready({ module: must(module, 'an installed type has a module'), snapshot, installed });
       lease.ready.then(
-        (setup) => {
-          this.withoutFolder = relativeTo(setup.directory);
-          ready({ module: module ?? join(setup.directory, setup.manifest.entry), snapshot, installed, code: setup });
+        ({ pinned, ...setup }) => {
+          this.withoutFolder = relativeTo(sourceDirOf(setup));
+          const entry = module ?? join(setup.directory, setup.manifest.entry);
+          ready({ module: entry, snapshot, installed, ...pinned, code: setup });
         },
         (thrown) => failed(failedSetUp(thrown)),
       );

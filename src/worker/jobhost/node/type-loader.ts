@@ -146,13 +146,13 @@ async function load(opener: TypeOpener, options: LoadOptions, known?: Described)
     return { name, path, reason: `the name of its folder must be 1 to ${NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -` };
   }
   try {
-    const { description, imported, ...opened } = await opener.open(known);
+    const { description, imported, module, snapshot } = await opener.open(known);
     const { hash, files: code } = await readVersion(path, imported);
-    const tsconfig = opened.snapshot?.tsx?.tsconfig;
+    const tsconfig = snapshot?.tsx?.tsconfig;
     const files = [...code, ...(await readAll(tsconfig ? [tsconfig] : []))];
     const warning = await typeWarning(path, entry, description);
     const info = { ...typeInfo(description, { name, hash, isBundled: false }), ...(warning && { warning }) };
-    return { info, kind: description.kind, ...opened, files, imported };
+    return { info, kind: description.kind, module, snapshot, files, imported };
   } catch (thrown) {
     // A retry reads the type again, so that the hash matches the code that runs.
     const retry = () => withCompiler(() => load(new TypeOpener(opener.folder, options), options));

@@ -24,6 +24,8 @@ export interface OpenOptions {
   readonly compiledDir: string;
   /** Set for a local run, whose threads list all own files that they load later (import-lists.ts). */
   readonly listsLateImports?: boolean;
+  /** The working directory of the import, if it is not that of this process. */
+  readonly cwd?: string | undefined;
   /** Overrides DESCRIBE_MS, for tests. */
   readonly describeMs?: number;
 }
@@ -34,6 +36,8 @@ export interface OpenedType extends Pick<Described, 'description'> {
   /** Undefined if Node.js loads the type without help. */
   readonly snapshot: Snapshot | undefined;
   readonly imported: readonly ImportedFile[];
+  /** The files of installed packages that the user's files import. */
+  readonly ofPackages: readonly string[];
 }
 
 export class TypeOpener {
@@ -72,15 +76,17 @@ export class TypeOpener {
     const own = await readAll([...walk.files].filter(isOwnFile));
     const imported = own.map((file) => ({ ...file, isComputed: !named.has(file.path) }));
     const usesProvided = walk.usesProvided || loaded.some((file) => file.startsWith(PROVIDED_DIR));
-    if (tsx === null && !usesProvided && !isLocal) return { module, snapshot: undefined, description, imported };
+    const ofPackages = [...walk.ofPackages, ...walk.files].filter((file) => !isOwnFile(file));
+    const opened = { module, description, imported, ofPackages };
+    if (tsx === null && !usesProvided && !isLocal) return { ...opened, snapshot: undefined };
     const lateList = await openLateList(compiledDir, this.folder.name, isLocal);
-    return { module, snapshot: { ...loading, lateList, isLocal }, description, imported };
+    return { ...opened, snapshot: { ...loading, lateList, isLocal } };
   }
 
   async #describe(module: string, snapshot: Snapshot): Promise<Described> {
     if (snapshot.tsx?.tsconfig) this.#stamp(snapshot.tsx.tsconfig);
     try {
-      return await describeAlone(module, { snapshot }, this.#options.describeMs);
+      return await describeAlone(module, { snapshot, cwd: this.#options.cwd }, this.#options.describeMs);
     } catch (cause) {
       if (!(cause instanceof LoadError)) throw cause;
       if (snapshot.tsx !== null && NEEDS_METADATA.test(cause.message))
@@ -101,9 +107,14 @@ export class TypeOpener {
 }
 
 async function tsxSetup(module: string, compiledDir: string): Promise<TsxSetup> {
+  return { tsconfig: nearestTsconfig(dirname(module)), cacheDir: await tsxCacheIn(compiledDir) };
+}
+
+/** Creates the private folder for the cache of tsx, and returns its path. */
+export async function tsxCacheIn(compiledDir: string): Promise<string> {
   const cacheDir = join(compiledDir, 'cache');
   await mkdir(cacheDir, { recursive: true, mode: 0o700 });
-  return { tsconfig: nearestTsconfig(dirname(module)), cacheDir };
+  return cacheDir;
 }
 
 function nearestTsconfig(folder: string): string | null {

@@ -60,6 +60,7 @@ import { SpareThreads } from '../protocol/spare-threads.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { killMarked, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
 import { hostZone } from '../protocol/time-zone.ts';
+import { sourceDirOf } from '../protocol/unpacked-code.ts';
 import { TaskTimer } from '../protocol/work-timer.ts';
 import { type Attempt, type AttemptEvents, timeoutOfTask, timeoutReason, withTimeout } from './attempt.ts';
 import { JobThreads } from './job-threads.ts';
@@ -139,10 +140,11 @@ class Host {
       manifest: code.manifest,
       version: code.version,
       openedDir: code.openedDir,
+      sourceDir: code.sourceDir,
     };
     this.#threadSetup = { module, snapshot: setup.snapshot, installed, code: unpacked, worker, heapMb, secrets };
     this.#folder = code && new CodeFolder(code, logLine);
-    withoutFolder = code ? relativeTo(code.directory) : null;
+    withoutFolder = code ? relativeTo(sourceDirOf(code)) : null;
     this.#secrets = new HostSecrets(secrets, (value) => report({ type: 'secret', value }));
     this.#threads = new JobThreads({
       entry: taskEntry(this.#threadSetup),

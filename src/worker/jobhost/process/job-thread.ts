@@ -48,6 +48,7 @@ import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn, taskTrace } from '../protocol/source-lines.ts';
 import { endStartedByThread } from '../protocol/started-processes.ts';
 import { hostZone, type ZoneReport, zoneError } from '../protocol/time-zone.ts';
+import { sourceDirOf } from '../protocol/unpacked-code.ts';
 import { captureWorker, startWorker } from '../protocol/worker-threads.ts';
 import { type AttemptEvents, failure, RELEASED, releaseGraceMs, timesCalls } from './attempt.ts';
 
@@ -222,7 +223,7 @@ export class JobThread {
       for (const report of reports) this.#receive(report);
     });
     this.#worker.on('error', (error: Error) => {
-      const place = setup.code === undefined ? '' : placeIn(error, setup.code.directory);
+      const place = setup.code === undefined ? '' : placeIn(error, sourceDirOf(setup.code));
       if (place !== '') this.#line({ source: 'log', line: taskTrace(error) });
       this.#error = exitReason(error, setup.heapMb, place) + missingModuleAdvice(error, setup.code);
       this.#outage = waitReason(error);

@@ -12,7 +12,6 @@ export const CODE_ENTRIES = {
   master: 'src/worker/jobhost/masters/master-main',
   partition: 'src/worker/jobhost/partitions/partition-main',
   describe: 'src/worker/jobhost/process/describe-main',
-  'in-place': 'src/worker/jobhost/function/in-place-main',
 } as const;
 
 /** Placeholder for the job type of a function that is not submitted yet. */

@@ -38,9 +38,9 @@ import type { UnpackedCode } from './unpacked-code.ts';
 export interface ModuleSetup<Code extends UnpackedCode = CodeSetup> {
   /** Absolute path of the `index.js` or `index.ts` of the job type, or of the entry of sent code. */
   readonly module: string;
-  /** Present for an installed type that needs the loader. */
+  /** Present for an installed type that needs the loader, and for a type that runs in place. */
   readonly snapshot?: Snapshot | undefined;
-  /** These files of a user's installed type must be as the node found them. */
+  /** These files of a user's type must be as the node found them. */
   readonly installed?: readonly InstalledFile[] | undefined;
   readonly code?: Code | undefined;
 }

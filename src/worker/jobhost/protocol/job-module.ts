@@ -13,10 +13,14 @@ import type { UnpackedCode } from './unpacked-code.ts';
 export type Exports = Readonly<Record<string, unknown>>;
 
 /**
+ * @param onImport as for a ModuleLoader
  * @throws SetUpError, and what the module throws. On a node a change is transient, so jobs resume after its restart. A
  *   local run ends.
  */
-export async function importModule({ module, snapshot, installed, code }: ModuleSetup<UnpackedCode>): Promise<Exports> {
+export async function importModule(
+  { module, snapshot, installed, code }: ModuleSetup<UnpackedCode>,
+  onImport?: (file: string) => void,
+): Promise<Exports> {
   if (code !== undefined) process.setSourceMapsEnabled(true);
   const pinned = new PinnedFiles(installed, snapshot);
   const requireUnchanged = (): void => {
@@ -27,7 +31,9 @@ export async function importModule({ module, snapshot, installed, code }: Module
   try {
     if (snapshot === undefined) return await import(pathToFileURL(module).href);
     const { ModuleLoader } = await import('../loader/module-loader.ts');
-    return await ModuleLoader.ofThread({ snapshot, installed, isObserved: false }).import(module);
+    return await ModuleLoader.ofThread({ snapshot, installed, isObserved: onImport !== undefined }, onImport).import(
+      module,
+    );
   } finally {
     // The files may have been replaced during the import.
     requireUnchanged();

@@ -8,6 +8,7 @@ import { errorCodeOf, errorText, waitReason } from '../../../base/errors.ts';
 import type { SetUpFailure } from '../../../protocol/wire/messages.ts';
 import type { JobCode } from '../../../state/model/job-code.ts';
 import { placeIn } from './source-lines.ts';
+import { sourceDirOf, type UnpackedCode } from './unpacked-code.ts';
 
 /** Time limit for importing a module. */
 export const IMPORT_MS = 60_000;
@@ -37,13 +38,13 @@ export class SetUpError extends Error {
   }
 }
 
-/** @param directory the folder of sent code. If it is given, the error names the failing line of that code. */
-export function failedSetUp(thrown: unknown, directory?: string): FailedSetUp {
+/** @param code if it is given, the error names its failing line */
+export function failedSetUp(thrown: unknown, code?: UnpackedCode): FailedSetUp {
   if (thrown instanceof SetUpError) return { error: thrown.message, setUp: thrown.isLasting ? 'lasting' : 'transient' };
   const outage = waitReason(thrown);
   if (outage !== null) return { error: outage, setUp: 'transient' };
-  const place = directory === undefined ? '' : placeIn(thrown, directory);
-  const advice = missingModuleAdvice(thrown, directory);
+  const place = code === undefined ? '' : placeIn(thrown, sourceDirOf(code));
+  const advice = missingModuleAdvice(thrown, code);
   return {
     error: `${place}${errorText(thrown) || 'its import threw something without a message'}${advice}`,
     setUp: 'lasting',
@@ -56,11 +57,11 @@ export function failedSetUp(thrown: unknown, directory?: string): FailedSetUp {
  *
  * @param sent is undefined for other code
  */
-export function missingModuleAdvice(thrown: unknown, sent: unknown): string {
+export function missingModuleAdvice(thrown: unknown, sent: UnpackedCode | undefined): string {
   const isMissing =
     /^(?:ERR_)?MODULE_NOT_FOUND$/.test(String(errorCodeOf(thrown))) ||
     errorText(thrown).startsWith('Module not found in bundle');
-  return isMissing && sent !== undefined
+  return isMissing && sent !== undefined && sent.sourceDir === undefined
     ? '. Sent code is a bundle without that module: install it as a job type, with --jobs DIR'
     : '';
 }

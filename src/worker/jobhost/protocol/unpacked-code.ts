@@ -18,4 +18,11 @@ export interface UnpackedCode {
   readonly version: string;
   /** The folder in which a function records the files that it opens. Set only in a local run. */
   readonly openedDir?: string | undefined;
+  /** The user's folder with the modules of a job type that runs in place. Absent for other code. */
+  readonly sourceDir?: string | undefined;
+}
+
+/** The folder in which stack traces name the modules of the code. */
+export function sourceDirOf({ sourceDir, directory }: UnpackedCode): string {
+  return sourceDir ?? directory;
 }

@@ -44,6 +44,7 @@ import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn, taskTrace } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { threadZone } from '../protocol/time-zone.ts';
+import { sourceDirOf } from '../protocol/unpacked-code.ts';
 import { ThreadData, type ThreadDataOptions } from './data/task-data.ts';
 import { importsForBatches, importsForFunctions } from './lazy-imports.ts';
 import { CallSizer } from './task/call-sizer.ts';
@@ -201,7 +202,7 @@ export class Lane {
       const cause = thrown instanceof SetUpError ? thrown.cause : thrown;
       if (cause instanceof Error && cause.stack !== undefined) this.#output.log(this.#traceOf(cause));
       this.#output.end();
-      this.#report({ type: 'set-up', failed: failedSetUp(thrown, code.directory) });
+      this.#report({ type: 'set-up', failed: failedSetUp(thrown, code) });
     }
   }
 
@@ -290,7 +291,8 @@ export class Lane {
         return CHAOS_DIR === undefined ? work(call) : workProbed(CHAOS_DIR, task, call, work);
       };
       const isPlain = codeHasPlainValues(type, order);
-      await task.perform(run, { type, isPlain, lateEmits, directory: this.#setup.code?.directory });
+      const directory = this.#setup.code && sourceDirOf(this.#setup.code);
+      await task.perform(run, { type, isPlain, lateEmits, directory });
       if (task.mayHaveStrayWork) this.#loopedJob = task.job;
       this.#loadMs += lateEmits?.waitedMs ?? 0;
       const outcome = task.finish();
@@ -377,7 +379,7 @@ export class Lane {
   }
 
   #placeOf(thrown: unknown): string {
-    return this.#setup.code?.manifest.kind === 'type' ? placeIn(thrown, this.#setup.code.directory) : '';
+    return this.#setup.code?.manifest.kind === 'type' ? placeIn(thrown, sourceDirOf(this.#setup.code)) : '';
   }
 
   #optionsOf({ order }: RunOrder, progress: SharedProgress, services: TaskServices | null): RunningTaskOptions {
