@@ -1,6 +1,6 @@
 /**
- * Runs generated projects under Node.js or tsx and in this build, and compares what they observe. All use the Node.js
- * that runs this file.
+ * Runs generated projects under Node.js or tsx, and in this build both installed and in place, and compares what they
+ * observe. All use the Node.js that runs this file.
  *
  *   npm run projects -- [--seeds 50] [--from 1] [--batch 25]
  *
@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { findMismatches } from './oracle.ts';
 import { generateProject } from './project.ts';
-import { runInstalled, runReference } from './runners.ts';
+import { runInPlace, runInstalled, runReference } from './runners.ts';
 
 const { values: flags } = parseArgs({
   options: {
@@ -38,23 +38,26 @@ function integerOf(name: 'seeds' | 'from' | 'batch', min: number): number {
 async function checkBatch(from: number, count: number): Promise<number> {
   const projects = Array.from({ length: count }, (_, at) => generateProject(from + at));
   const batchDir = join(dir, String(from));
-  const [references, builds] = await Promise.all([
+  const [references, installed] = await Promise.all([
     runReference(projects, join(batchDir, 'reference')),
-    runInstalled(projects, join(batchDir, 'build')),
+    runInstalled(projects, join(batchDir, 'installed')),
   ]);
+  const inPlace = await runInPlace(projects, join(batchDir, 'in-place'));
   let agreeing = 0;
   for (const [at, { seed, layout }] of projects.entries()) {
-    const outcomes = { reference: references[at]!, build: builds[at]! };
-    if (outcomes.build.kind === 'ran') ranCount++;
+    const outcomes = { reference: references[at]!, installed: installed[at]!, 'in-place': inPlace[at]! };
+    if (outcomes.installed.kind === 'ran') ranCount++;
     writeFileSync(join(batchDir, `${layout.name}.json`), JSON.stringify(outcomes, null, 2));
-    const mismatches = findMismatches(outcomes.reference, outcomes.build);
+    const mismatches = (['installed', 'in-place'] as const).flatMap((way) =>
+      findMismatches(outcomes.reference, outcomes[way]).map((mismatch) => `${way}: ${mismatch}`),
+    );
     if (mismatches.length === 0) {
       agreeing++;
       continue;
     }
     print(`seed ${seed}`);
     for (const mismatch of mismatches) print(`  ${mismatch}`);
-    print(`  project: ${join(batchDir, 'build', layout.name)}`);
+    print(`  project: ${join(batchDir, 'reference', layout.name)}`);
     print(`  replay: npm run projects -- --from ${seed} --seeds 1`);
   }
   return agreeing;

@@ -1,5 +1,5 @@
 /**
- * Compares what an installed job type observes with what it observes under the reference: Node.js for a JavaScript
+ * Compares what a job type observes with what it observes under the reference: Node.js for a JavaScript
  * project, and tsx for a TypeScript project.
  *
  * Every field must be equal, also the error of a probe that throws. A project that the reference cannot run must fail too.

@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { nightly } from '../../support/tiers.ts';
 import { findMismatches, type Outcome } from './oracle.ts';
 import { generateProject } from './project.ts';
-import { runInstalled, runReference } from './runners.ts';
+import { runInPlace, runInstalled, runReference } from './runners.ts';
 
 const MANY_PROJECTS = Array.from({ length: 200 }, (_, seed) => generateProject(seed));
 const LAYOUTS = MANY_PROJECTS.map(({ layout }) => layout);
@@ -34,10 +34,12 @@ test('generated projects behave as under Node.js or tsx', nightly({ tags: 'proce
   const projects = [6, 8, 12].map(generateProject);
   const dir = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-projects-')));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-  const [references, builds] = await Promise.all([
+  const [references, ...builds] = await Promise.all([
     runReference(projects, join(dir, 'reference')),
-    runInstalled(projects, join(dir, 'build')),
+    runInstalled(projects, join(dir, 'installed')),
+    runInPlace(projects, join(dir, 'in-place')),
   ]);
   expect(references.filter(({ kind }) => kind === 'failed')).toEqual([]);
-  expect(references.flatMap((reference, at) => findMismatches(reference, builds[at]!))).toEqual([]);
+  for (const outcomes of builds)
+    expect(references.flatMap((reference, at) => findMismatches(reference, outcomes[at]!))).toEqual([]);
 });

@@ -1,13 +1,13 @@
 /**
- * Runs generated projects under the reference, or installed on a real node. Each runner writes its own copy of the
- * projects, in which `polarisd` links to this checkout.
+ * Runs generated projects under the reference, installed on a real node, or in place with `polaris run`. Each runner
+ * writes its own copy of the projects, in which `polarisd` links to this checkout.
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { LocalCluster } from '../../../chaos/cluster.ts';
-import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
+import { builtPath, PACKAGE_DIR } from '../../../src/base/system/package.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
 import type { Outcome } from './oracle.ts';
 import { type Project, writeProject } from './project.ts';
@@ -18,6 +18,7 @@ const NODE = 'n1';
 const RUN_MS_MAX = 30_000;
 /** So long that a busy machine costs the worker no session, which would fail the only attempt of a job. */
 const SESSION_TTL_MS = 60_000;
+const RUN_FLAGS = '--start 0 --end 1 --slots 1 --option maxAttempts=1 -o jsonl'.split(' ');
 
 const DRIVER = `import { pathToFileURL } from 'node:url';
 const entry = await import(pathToFileURL(process.argv[2]).href);
@@ -41,6 +42,22 @@ export async function runReference(projects: readonly Project[], dir: string): P
     try {
       const { stdout } = await promisify(execFile)(process.execPath, args, { cwd, timeout: RUN_MS_MAX });
       outcomes.push({ kind: 'ran', fields: JSON.parse(stdout) });
+    } catch (error) {
+      outcomes.push({ kind: 'failed', error: String(error) });
+    }
+  }
+  return outcomes;
+}
+
+/** Runs each project with `polaris run ./jobs/NAME`, in its folder. */
+export async function runInPlace(projects: readonly Project[], dir: string): Promise<Outcome[]> {
+  const outcomes: Outcome[] = [];
+  for (const project of projects) {
+    const cwd = writeProject(project, dir, project.sdk === 'linked' ? PACKAGE_DIR : null);
+    const args = [builtPath('bin/polaris.js'), 'run', `./jobs/${project.layout.name}`, ...RUN_FLAGS];
+    try {
+      const { stdout } = await promisify(execFile)(process.execPath, args, { cwd, timeout: RUN_MS_MAX });
+      outcomes.push({ kind: 'ran', fields: JSON.parse(JSON.parse(stdout).observation) });
     } catch (error) {
       outcomes.push({ kind: 'failed', error: String(error) });
     }
