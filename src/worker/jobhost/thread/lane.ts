@@ -45,6 +45,7 @@ import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn, taskTrace } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { threadZone } from '../protocol/time-zone.ts';
+import { sourceDirOf } from '../protocol/unpacked-code.ts';
 import { ThreadData, type ThreadDataOptions } from './data/task-data.ts';
 import { importsForBatches, importsForFunctions } from './lazy-imports.ts';
 import { CallSizer } from './task/call-sizer.ts';
@@ -206,7 +207,7 @@ export class Lane {
       const cause = thrown instanceof SetUpError ? thrown.cause : thrown;
       if (cause instanceof Error && cause.stack !== undefined) this.#output.log(this.#traceOf(cause));
       this.#output.end();
-      this.#report({ type: 'set-up', failed: failedSetUp(thrown, code.directory) });
+      this.#report({ type: 'set-up', failed: failedSetUp(thrown, code) });
     }
   }
 
@@ -295,7 +296,7 @@ export class Lane {
         return CHAOS_DIR === undefined ? work(call) : workProbed(CHAOS_DIR, task, call, work);
       };
       const isPlain = codeHasPlainValues(type, order);
-      const { directory } = this.#setup.code ?? {};
+      const directory = this.#setup.code && sourceDirOf(this.#setup.code);
       // A job without an edition may have a leader of 0.7.0, whose Master would take partials for rows.
       const mayCombine = order.isCollected === true && order.edition !== undefined;
       await task.perform(run, { type, isPlain, lateEmits, directory, combine: mayCombine ? combine : undefined });
@@ -385,7 +386,7 @@ export class Lane {
   }
 
   #placeOf(thrown: unknown): string {
-    return this.#setup.code?.manifest.kind === 'type' ? placeIn(thrown, this.#setup.code.directory) : '';
+    return this.#setup.code?.manifest.kind === 'type' ? placeIn(thrown, sourceDirOf(this.#setup.code)) : '';
   }
 
   #optionsOf({ order }: RunOrder, progress: SharedProgress, services: TaskServices | null): RunningTaskOptions {
