@@ -12,9 +12,8 @@ export const ROWS: readonly string[] = [
   'peers-kill-worker',
   'peers-kill-coordinator',
   'peers-kill-everything',
-  // Jobs and tasks. A crash repeats at most `commitEvery` points per slot, so by default each slot waits for a synced
-  // commit after 100 points. A larger `commitEvery` needs fewer commits. BullMQ runs one job per point, on a Redis
-  // without persistence.
+  // Jobs and tasks. A crash repeats at most `commitEvery` points per slot, and a larger one needs fewer commits. BullMQ
+  // runs one job per point, on a Redis without persistence.
   'points',
   'small-tasks',
   'small-jobs',

@@ -7,7 +7,7 @@ import { FakeNode, listen, serverOf } from './fake-node.ts';
 
 const job = (password: string) => ({ name: 'mail', start: 0, end: 10, metadata: { db: { password } } });
 const WARNING =
-  /^there seems to be a password in metadata\.db\.password\. .*\{secret\.NAME\}: docs\/cluster\/secrets\.md$/;
+  /^there seems to be a password in metadata\.db\.password\. .*\{secret\.NAME\}: docs\/cluster\/access\.md#secrets$/;
 
 test.each([
   ['hunter2', [expect.stringMatching(WARNING)]],

@@ -105,7 +105,7 @@ describe('a backfill', needs('postgres'), () => {
       `statement=UPDATE m SET n = n + 1 ${RANGE.replaceAll('id', 'place')}`,
     ];
     const [dir, line] = [testDirectory(), ['run', 'sql', ...fields]];
-    expect((await polarisIn(dir, line)).stderr).toMatch(/^Started.*\n(running.*\n)*Verified[^;]*$/);
+    expect((await polarisIn(dir, line)).stderr).toMatch(/^Started.*\n((pending|running).*\n)*Verified[^;]*$/);
     await db.query('UPDATE m SET place = 2');
     expect((await polarisIn(dir, [...line, '--catch-up'])).stderr).toContain('would be changed twice');
     expect(await db.query('SELECT n FROM m')).toEqual([{ n: '1' }]);
