@@ -234,7 +234,10 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   if (known.before === undefined) await rulesOf(type).checkColumns?.(context, job, points);
   if (known.before === undefined && type?.isStateless && 'stream' in points && points.stream !== undefined) {
     const needs = `the Master of "${spec.name}" needs state() and restore()`;
-    throw new PolarisError('BAD_OPTION', `${needs}, because a job over a stream drops its outputs; in place of groupBy, use windows or keyed state`);
+    throw new PolarisError(
+      'BAD_OPTION',
+      `${needs}, because a job over a stream drops its outputs; in place of groupBy, use windows or keyed state`,
+    );
   }
   const versions = [
     workerProtocolOf(type, metadata),
