@@ -353,6 +353,8 @@ test('a job over a stream gets the keys of each append, also after a merge and a
   const asLines = (rows: object[]) => Buffer.from(rows.map((row) => JSON.stringify(row)).join('\n'));
   const rows: object[] = [{ id: 0, count: 2, o: { x: 1, y: 2 } }];
   await streams.append('rows', rows);
+  const storedBytes = async () => (await streams.info('rows')).bytes;
+  const blobBytesMin = await storedBytes();
   const early = await client.submit({ code: reportsRow(), input: 'rows' });
   for (let id = 1; id <= 2 * MERGED_MIN; id++) {
     const row = [{ id, count: null, o: null }, { id }, { id, count: 3, o: { y: null } }][id % 3]!;
@@ -366,11 +368,11 @@ test('a job over a stream gets the keys of each append, also after a merge and a
   rows.push({ id: 50 }, ...together);
   await streams.set('rows', { addColumns: [{ name: 'region', type: 'utf8' }] });
   await streams.append('rows', [{ id: 53, region: 'eu' }]);
-  const storedBytes = async () => (await streams.info('rows')).bytes;
   await streams.seal('rows');
   expect(show(await reported(early))).toBe(show([...rows, { id: 53 }]));
 
-  await expect.poll(storedBytes, { timeout: 60_000 }).toBeLessThan(10_000);
+  // Without a merge, each append has a blob. Afterwards, fewer than half of them are left.
+  await expect.poll(storedBytes, { timeout: 60_000 }).toBeLessThan(2 * MERGED_MIN * blobBytesMin);
   rows.push({ id: 53, region: 'eu' });
   expect(show(await reported(await client.submit({ code: reportsRow(), input: 'rows' })))).toBe(show(rows));
   const code = jobType(`export class Probe {
