@@ -30,8 +30,8 @@ export interface Benchmark {
   readonly samples?: number;
   readonly polaris: Contender;
   readonly peer: Contender | null;
-  /** A second peer, which takes its turn after the first. The ratio and the goal ignore it. */
-  readonly baseline?: Contender;
+  /** Further peers, which take their turns after the first. The ratio and the goal ignore them. */
+  readonly baselines?: readonly Contender[];
   /** What else the samples of Polaris have shown. */
   readonly remark?: () => string;
 }

@@ -1,8 +1,10 @@
 /**
- * A workload from a CSV file to a CSV file: by a job type on one node, by a Dask data frame, and by a plain loop.
+ * A workload from a CSV file to a CSV file: by a job type on one node, by a Dask data frame, by a plain loop, and by
+ * DuckDB.
  *
  * Each time includes the start and the stop of all processes. Every result must equal the first one.
  */
+
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { createReadStream, rmSync } from 'node:fs';
@@ -11,6 +13,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { LocalCluster } from '../../chaos/cluster.ts';
+import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { always, type Benchmark, type Contender, timed } from './benchmark.ts';
 import { type Shape, writeInput } from './csv-files/inputs.ts';
 import { SCALE } from './job-type-nodes.ts';
@@ -22,7 +25,7 @@ const run = promisify(execFile);
 const programOf = (file: string): URL => new URL(`./csv-files/programs/${file}`, import.meta.url);
 
 interface Workload {
-  /** The name of the job type in `csv-files/programs/`, and of the function in each peer's script. */
+  /** The name of the job type in `jobs/`, and of the function in each peer's script. */
   readonly name: 'weather' | 'groups' | 'join' | 'etl';
   /** The title of the row, after the number of rows. */
   readonly description: string;
@@ -51,18 +54,19 @@ type Measure = (trial: Trial) => Promise<number>;
 
 async function inPolaris({ workload, inputs, result, dir }: Trial): Promise<number> {
   const types = join(dir, 'types');
-  installFile(programOf(`${workload}.ts`), join(types, workload), 'index.js');
+  installFile(new URL(`./jobs/${workload}/index.js`, import.meta.url), join(types, workload), 'index.js');
   // `LocalCluster` always passes `--slots`, so this repeats its default.
   const nodes = [{ id: 'n1', role: 'voter' as const, slots: availableParallelism() }];
   const cluster = await LocalCluster.create({ dir, nodes, flags: ['--jobs', types], environment: PLAIN_ENV });
   const env = { ...PLAIN_ENV, POLARIS_URL: cluster.url('n1') };
+  const fields = workload === 'groups' ? ['by=id3'] : [];
   const polaris = (...args: string[]) => run(process.execPath, [POLARIS, ...args], { cwd: dir, env });
   return timed(async () => {
     cluster.start();
     try {
       await cluster.leader();
       for (const [name, path] of Object.entries(inputs)) await polaris('dataset', 'put', name, path);
-      const id = (await polaris('job', 'submit', workload, '--input', 'input')).stdout.trim();
+      const id = (await polaris('job', 'submit', workload, ...fields, '--input', 'input')).stdout.trim();
       await polaris('job', 'wait', id);
       await polaris('job', 'result', id, result);
     } finally {
@@ -81,6 +85,13 @@ function inPlainLoop({ workload, inputs, result, dir }: Trial): Promise<number> 
   installFile(programOf('plain-loop.ts'), dir, 'plain-loop.js');
   const args = ['plain-loop.js', workload, result, ...Object.values(inputs)];
   return timed(() => run(process.execPath, args, { cwd: dir, env: PLAIN_ENV }));
+}
+
+function inDuckDb({ workload, inputs, result, dir }: Trial): Promise<number> {
+  installFile(programOf('duckdb.ts'), dir, 'duckdb.js');
+  const args = ['duckdb.js', workload, result, ...Object.values(inputs)];
+  const env = { ...PLAIN_ENV, NODE_PATH: join(PACKAGE_DIR, 'node_modules') };
+  return timed(() => run(process.execPath, args, { cwd: dir, env }));
 }
 
 function missingDask(): Promise<string | null> {
@@ -135,6 +146,6 @@ export function filesBenchmark(workload: Workload): Benchmark {
     isLong: true,
     polaris: contender('Polaris', inPolaris, always),
     peer: contender('Dask', inDask, missingDask),
-    baseline: contender('a loop in Node.js', inPlainLoop, always),
+    baselines: [contender('a loop in Node.js', inPlainLoop, always), contender('DuckDB', inDuckDb, always)],
   };
 }

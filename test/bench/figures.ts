@@ -17,7 +17,7 @@ export interface Measured extends Pick<Benchmark, 'title' | 'unit' | 'goal'> {
   readonly polaris: number;
   readonly remark: string | null;
   readonly peer: MeasuredPeer | null;
-  readonly baseline: MeasuredPeer | null;
+  readonly baselines: readonly MeasuredPeer[];
 }
 
 export interface Failed {
@@ -126,8 +126,8 @@ function cellsOf(
   outcome: Measured | Failed,
 ): [what: string, polaris: string, peer: string, ratio: string, samples: string] {
   if ('failure' in outcome) return [outcome.title, notMeasured(outcome.failure), '–', '–', '0'];
-  const { title, unit, samples, polaris, remark, peer, baseline } = outcome;
-  const peers = [peer, baseline]
+  const { title, unit, samples, polaris, remark, peer, baselines } = outcome;
+  const peers = [peer, ...baselines]
     .filter((one) => one !== null)
     .map(({ name, median }) => `${name}: ${typeof median === 'number' ? figure(median, unit) : median}`);
   const ratio = ratioOf(outcome);

@@ -23,7 +23,7 @@ const POINTS: Measured = {
   polaris: 12_345.6,
   remark: null,
   peer: { name: 'BullMQ', median: 2_000 },
-  baseline: null,
+  baselines: [],
 };
 const NOTHING: Recorded = { benchmarks: {}, proofs: {} };
 const RUN = {
@@ -113,7 +113,7 @@ test('the chart shows a higher rate as faster, a longer time as slower, and no b
 });
 
 test('a baseline stands after the peer, even a missing one, and does not change the ratio', () => {
-  const both: Measured = { ...POINTS, goal: null, baseline: { name: 'a loop', median: 50_000 } };
+  const both: Measured = { ...POINTS, goal: null, baselines: [{ name: 'a loop', median: 50_000 }] };
   expect(lineOf(both)).toBe('| Points | 12,346 points/s | BullMQ: 2,000 points/s; a loop: 50,000 points/s | 6.2 | 3 |');
   expect(lineOf({ ...both, peer: { name: 'BullMQ', median: 'not installed' } })).toBe(
     '| Points | 12,346 points/s | BullMQ: not installed; a loop: 50,000 points/s | – | 3 |',

@@ -16,7 +16,7 @@ interface OpenPeer {
 }
 
 async function measure(benchmark: Benchmark, samples: number, dir: string): Promise<Measured> {
-  const { title, unit, goal, polaris, peer, baseline, remark } = benchmark;
+  const { title, unit, goal, polaris, peer, baselines = [], remark } = benchmark;
   const lacking = await polaris.missing();
   if (lacking !== null) throw new Error(lacking);
   const sessions: Session[] = [];
@@ -41,14 +41,15 @@ async function measure(benchmark: Benchmark, samples: number, dir: string): Prom
   try {
     const ours = await open(polaris, 'polaris');
     const first = peer === null ? null : await openPeer(peer, 'peer');
-    const second = baseline === undefined ? null : await openPeer(baseline, 'baseline');
+    const further: OpenPeer[] = [];
+    for (const [at, baseline] of baselines.entries()) further.push(await openPeer(baseline, `baseline-${at}`));
     const figures: number[] = [];
     for (let sample = 0; sample < samples; sample++) {
       figures.push(await (sample < samples - 1 ? ours.sample() : profiled(() => ours.sample())));
       await first?.takeSample();
-      await second?.takeSample();
+      for (const other of further) await other.takeSample();
     }
-    const peers = { peer: first?.measured() ?? null, baseline: second?.measured() ?? null };
+    const peers = { peer: first?.measured() ?? null, baselines: further.map((other) => other.measured()) };
     return { title, unit, goal, samples, polaris: median(figures), remark: remark?.() ?? null, ...peers };
   } finally {
     for (const session of sessions.reverse()) await session.close();
