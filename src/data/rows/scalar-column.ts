@@ -37,11 +37,15 @@ export class ScalarColumn {
   /** Makes room for this many values. */
   reserve(capacity: number): void {
     const growth = capacity / Math.max(1, this.isNull.length);
-    const textBytes = this.ends[this.isNull.length] ?? 0;
+    const textBytes = this.type === 'string' ? this.ends[this.isNull.length]! : 0;
     this.isNull = copiedInto(new Uint8Array(capacity), this.isNull);
-    if (this.type === 'string') this.ends = copiedInto(new Int32Array(capacity + 1), this.ends);
-    else if (this.type !== null) this.numbers = copiedInto(new Float64Array(capacity), this.numbers);
+    this.#resizeValues();
     if (growth * textBytes > this.bytes.length) this.#resizeBytes(Math.min(growth * textBytes, RESERVED_BYTES_MAX));
+  }
+
+  /** Forgets the values and their type, and keeps the memory. */
+  clear(): void {
+    this.type = null;
   }
 
   /** Sets the value after the `index` first ones. Returns the bytes of its text, or MISFIT. */
@@ -85,23 +89,25 @@ export class ScalarColumn {
     return makeColumn({ ...base, valueOffsets, data });
   }
 
-  /** Gives a column without a type this one. Returns false if it has another. */
-  #takes(type: 'number' | 'string' | 'boolean'): boolean {
+  /** Gives this type to a column that has only nulls before the index. Returns false if it has another. */
+  #takes(type: 'number' | 'string' | 'boolean', index: number): boolean {
     if (this.type !== null) return this.type === type;
     this.type = type;
-    this.reserve(this.isNull.length);
+    this.#resizeValues();
+    if (type === 'string') this.ends.fill(0, 0, index + 1);
+    else this.numbers.fill(0, 0, index);
     return true;
   }
 
   #setNumber(index: number, value: number, type: 'number' | 'boolean'): number {
-    if (!this.#takes(type)) return MISFIT;
+    if (!this.#takes(type, index)) return MISFIT;
     this.numbers[index] = value;
     return 0;
   }
 
   #setText(index: number, text: string): number {
     const { length } = text;
-    if (!this.#takes('string') || length > TEXT_LENGTH_MAX) return MISFIT;
+    if (!this.#takes('string', index) || length > TEXT_LENGTH_MAX) return MISFIT;
     const start = this.ends[index]!;
     const end = start + UTF8_BYTES_PER_UNIT_MAX * length;
     if (end > this.bytes.length) this.#resizeBytes(2 * end);
@@ -117,6 +123,14 @@ export class ScalarColumn {
     if (written > length && !isWellFormed(text)) return MISFIT;
     this.ends[index + 1] = start + written;
     return written;
+  }
+
+  #resizeValues(): void {
+    const { length } = this.isNull;
+    if (this.type === 'string') {
+      if (this.ends.length <= length) this.ends = copiedInto(new Int32Array(length + 1), this.ends);
+    } else if (this.type !== null && this.numbers.length < length)
+      this.numbers = copiedInto(new Float64Array(length), this.numbers);
   }
 
   #resizeBytes(length: number): void {

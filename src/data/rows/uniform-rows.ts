@@ -19,6 +19,9 @@ const FIRST_CAPACITY = 8;
 /** Up to a batch of rows, the capacity grows faster, since each step costs an allocation for each column. */
 const SMALL_GROWTH = 4;
 
+/** The last rows that were released. New memory for each output would cost a full garbage collection. */
+let released: WeakRef<UniformRows> | null = null;
+
 export class UniformRows {
   readonly #keys: readonly string[];
   readonly #columns: readonly ScalarColumn[];
@@ -38,6 +41,24 @@ export class UniformRows {
     this.#columns = keys.map(() => new ScalarColumn());
     this.#hasOriginals = keys.at(-1) === ORIGINAL_COLUMN;
     this.#rowBytesMin = OBJECT_BYTES + CELL_BYTES * (keys.length - Number(this.#hasOriginals));
+  }
+
+  /** Returns empty rows, in the memory of released ones if these had the same keys. */
+  static open(keys: readonly string[]): UniformRows {
+    const rows = released?.deref();
+    released = null;
+    return rows !== undefined && rows.#hasKeys(keys) ? rows : new UniformRows(keys);
+  }
+
+  /** Gives the memory to the next `open`. Neither the rows nor their batches may be used afterwards. */
+  release(): void {
+    // Small outputs are cheaper to allocate than a weak reference.
+    if (this.#sizes.length <= BATCH_ROWS) return;
+    for (const column of this.#columns) column.clear();
+    this.#count = 0;
+    this.#bytes = 0;
+    this.#setRow = null;
+    released = new WeakRef(this);
   }
 
   get count(): number {

@@ -18,6 +18,7 @@ import type { Point } from '../../../base/types.ts';
 import { threadZone } from './time-zone.ts';
 
 const CURSOR = 0;
+/** This word holds a float (`#begun`). */
 const BEGUN = 1;
 const COMMITTED = 2;
 const DEADLINE = 3;
@@ -47,14 +48,19 @@ export class SharedProgress {
   readonly buffer: SharedArrayBuffer;
   /** 64-bit integers: a point needs 53 bits, and two 32-bit halves could be read torn. */
   #words: BigInt64Array;
+  /**
+   * The word BEGUN. It changes with each point, so it is written without Atomics, which take longer than a quick point.
+   * A 64-bit processor writes an aligned float whole, and the atomic store of the cursor orders the two.
+   */
+  #begun: Float64Array;
   #flags: Int32Array;
   /** Number of the present task among those that used this cell. */
   #ticket = TAKEN;
-  /** Local copies of `begun` and of the end last read, since reading a shared word takes as long as a no-op point. */
-  #ownBegun: Point;
+  /** A copy of the end last read, since reading a shared word takes as long as a no-op point. */
   #endSeen: Point;
-  /** The words that `begin` last wrote and read. Converting between numbers and bigints takes longer than both. */
-  #ownBegunWord: bigint;
+  /** The words that `#want` last wrote and read. Converting between numbers and bigints takes longer than both. */
+  #wanted = 0;
+  #wantedWord = 0n;
   #endWord = 0n;
   #endOfWord = 0;
   /** No split takes the points below this one. Only the thread's side knows it. */
@@ -67,8 +73,7 @@ export class SharedProgress {
     const at = cell * CELL_BYTES;
     this.#words = new BigInt64Array(buffer, at, WORDS);
     this.#flags = new Int32Array(buffer, at + WORDS * BigInt64Array.BYTES_PER_ELEMENT, FLAGS);
-    this.#ownBegun = this.begun;
-    this.#ownBegunWord = BigInt(this.#ownBegun);
+    this.#begun = new Float64Array(buffer, at + BEGUN * BigInt64Array.BYTES_PER_ELEMENT, 1);
     this.#endSeen = this.end;
   }
 
@@ -112,6 +117,7 @@ export class SharedProgress {
   /** Switches to a private copy when the task has ended, so that code left running cannot change the reused cell. */
   detach(): void {
     this.#words = this.#words.slice();
+    this.#begun = this.#begun.slice();
     this.#flags = this.#flags.slice();
     this.stop();
   }
@@ -122,25 +128,23 @@ export class SharedProgress {
    * never read as begun.
    */
   begin(begun: Point): boolean {
-    const word = begun === this.#ownBegun + 1 ? this.#ownBegunWord + 1n : BigInt(begun);
-    if (!this.#want(begun, word)) return false;
-    Atomics.store(this.#words, BEGUN, word);
-    this.#ownBegun = begun;
-    this.#ownBegunWord = word;
+    if (begun > this.#reserved && !this.#want(begun)) return false;
+    this.#begun[0] = begun;
     return true;
   }
 
   /** Keeps the points below `end` in the task, without beginning them. Returns false like `begin`. */
   reserve(end: Point): boolean {
-    if (!this.#want(end, BigInt(end))) return false;
+    if (!this.#want(end)) return false;
     this.#reserved = Math.max(this.#reserved, end);
     return true;
   }
 
-  /** @param word `end` as a bigint */
-  #want(end: Point, word: bigint): boolean {
-    if (end >= this.#reserved) Atomics.store(this.#words, WANTED, word);
-    else this.#store(WANTED, this.#reserved);
+  #want(end: Point): boolean {
+    const wanted = Math.max(end, this.#reserved);
+    this.#wantedWord = wanted === this.#wanted + 1 ? this.#wantedWord + 1n : BigInt(wanted);
+    this.#wanted = wanted;
+    Atomics.store(this.#words, WANTED, this.#wantedWord);
     const endWord = Atomics.load(this.#words, END);
     if (endWord !== this.#endWord) this.#endOfWord = Number(endWord);
     this.#endWord = endWord;
@@ -161,7 +165,7 @@ export class SharedProgress {
   /** Ends the thread instead if its code has set another time zone. */
   acknowledge(cursor: Point): void {
     threadZone.check();
-    assert(cursor <= this.#ownBegun, 'only points that were begun are acknowledged');
+    assert(cursor <= this.begun, 'only points that were begun are acknowledged');
     this.#store(CURSOR, cursor);
   }
 
@@ -275,7 +279,7 @@ export class SharedProgress {
   }
 
   get begun(): Point {
-    return this.#load(BEGUN);
+    return this.#begun[0]!;
   }
 
   /**

@@ -102,11 +102,13 @@ export class RowFile {
 
   discard(): void {
     this.#groups.discard();
+    this.#uniform?.release();
+    this.#uniform = null;
   }
 
   #store(rows: PlainRows): void {
     const [keys] = rows.keys;
-    if (this.bytes === 0 && keys !== undefined) this.#uniform = new UniformRows(keys);
+    if (this.bytes === 0 && keys !== undefined) this.#uniform = UniformRows.open(keys);
     if (this.#uniform !== null) {
       if (this.bytes + rows.bytes <= HELD_BYTES_MAX && this.#uniform.addRows(rows)) return;
       this.#groups.add(this.#uniform.flat());

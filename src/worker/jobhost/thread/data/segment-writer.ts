@@ -166,8 +166,9 @@ export class SegmentWriter {
     if (segment === null || segment.hasUnacknowledged || segment.acknowledged === null) return;
     const { start, file, acknowledged, timer } = segment;
     clearTimeout(timer);
+    const { bytes: fileBytes } = file;
     const content = file.end(start);
-    const bytes = content?.byteLength ?? file.bytes;
+    const bytes = content?.byteLength ?? fileBytes;
     this.#segment = null;
     this.#last += 1;
     this.#sealedEnd = acknowledged.end;

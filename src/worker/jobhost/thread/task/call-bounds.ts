@@ -23,10 +23,10 @@ const CALL_BYTES_MAX = 8 * OUTPUT_SEAL_BYTES;
 /** A batch that waits for a service is worth this many rows, however long it takes. */
 const BATCH_ROWS_MIN = 100;
 /**
- * Reading the clock would take a tenth of a quick point. So after many of them it is read only for some, and a loop
- * whose points become slow may end that many points late. The interval is a power of two.
+ * Reading the clock and guarding against a split would take a third of a quick point. So after many of them both are
+ * done for a *run* of points, and a loop whose points begin to block or compute may end that many points late.
  */
-const QUICK_POINTS_PER_READING = 8;
+const QUICK_RUN_POINTS = 16;
 const QUICK_POINTS_MIN = 1_000;
 const QUICK_POINT_MS = 0.01;
 
@@ -47,6 +47,8 @@ export class CallBounds {
   #epochPieceEnd: Point | null = null;
   /** The code takes all its points as one chunk, so its loop has no speed per point. */
   #isOneChunk = false;
+  /** The end of the last run of quick points. */
+  #runEnd: Point;
 
   constructor(task: TaskState, sizer: CallSizer, stopwatch: Stopwatch) {
     const { commitEvery, maxAttempts } = task.options.order.options;
@@ -54,6 +56,7 @@ export class CallBounds {
     this.#sizer = sizer;
     this.stopwatch = stopwatch;
     this.#start = task.cursor.begun;
+    this.#runEnd = this.#start;
     this.#commitEvery = commitEvery;
     // Without a second attempt, the good points of a failed call would fail with the bad one.
     this.#pointsMax = maxAttempts === 1 ? 1 : Math.ceil(commitEvery / 2);
@@ -118,6 +121,11 @@ export class CallBounds {
     return this.fixedEnd;
   }
 
+  /** Whether this point is part of a run, so that it is reserved, and `isDue` need not be asked. */
+  isInRun(point: Point): boolean {
+    return point < this.#runEnd && this.fixedEnd === null && !this.stopwatch.waits;
+  }
+
   /** Whether the loop must end before the piece up to `end`. The call has unacknowledged points. */
   isDue(end: Point): boolean {
     const { cursor, data, options } = this.#task;
@@ -130,8 +138,10 @@ export class CallBounds {
     if (this.#epochPieceEnd === cursor.begun && !this.#sizer.fencesPieces) return false;
     const bytes = data?.heldBytes ?? 0;
     const points = cursor.begun - cursor.acknowledged;
-    if (end > cursor.begun + 1 || !this.#skipsReading(points)) this.stopwatch.read();
-    return bytes >= CALL_BYTES_MAX || this.#sizer.isDue(points, this.stopwatch, bytes >= OUTPUT_SEAL_BYTES);
+    this.stopwatch.read();
+    if (bytes >= CALL_BYTES_MAX || this.#sizer.isDue(points, this.stopwatch, bytes >= OUTPUT_SEAL_BYTES)) return true;
+    if (end === cursor.begun + 1) this.#planRun(points);
+    return false;
   }
 
   /** Measures a call that has returned. @param isExact whether its points were acknowledged one by one */
@@ -147,10 +157,14 @@ export class CallBounds {
     if (waits && !isExact) options.waits?.setUp(options.order, setUpMs + tailMs, loopMs, performance.now());
   }
 
-  #skipsReading(points: number): boolean {
+  /** A run stays within the plan, and leaves the last point of the task to `isDue`. */
+  #planRun(points: number): void {
+    const { cursor, options } = this.#task;
     const { loopMs, waits } = this.stopwatch;
-    const isQuick = points > QUICK_POINTS_MIN && loopMs < points * QUICK_POINT_MS && !waits;
-    return isQuick && (points & (QUICK_POINTS_PER_READING - 1)) !== 0;
+    if (points <= QUICK_POINTS_MIN || loopMs >= points * QUICK_POINT_MS || waits) return;
+    const planned = this.#sizer.plannedPoints - points;
+    const size = planned > 0 ? Math.min(planned, QUICK_RUN_POINTS) : QUICK_RUN_POINTS;
+    this.#runEnd = cursor.reserve(Math.min(cursor.begun + size, this.endMax, options.progress.endSeen - 1));
   }
 
   #plannedEnd(): Point {

@@ -128,6 +128,9 @@ export class PieceLoop {
   #nextWithin(bounds: CallBounds, size: number): ReturnType<Advance> {
     const { cursor } = this.#task;
     if (this.state === 'exhausted') return null;
+    const { begun } = cursor;
+    if (size === 1 && bounds.isInRun(begun) && cursor.isWorking && cursor.hasRoom(begun + 1))
+      return this.#begin(begun + 1);
     if (cursor.nextPoint !== null && !this.#skipWithin(bounds, cursor.nextPoint)) return this.#end('exhausted');
     const end = this.#pieceEnd(size);
     if (end === cursor.begun) return this.#end('exhausted');
