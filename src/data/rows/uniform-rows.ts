@@ -47,7 +47,8 @@ export class UniformRows {
   static open(keys: readonly string[]): UniformRows {
     const rows = released?.deref();
     released = null;
-    return rows !== undefined && rows.#hasKeys(keys) ? rows : new UniformRows(keys);
+    if (rows === undefined) return new UniformRows(keys);
+    return rows.#hasKeys(keys) ? rows : new UniformRows(keys);
   }
 
   /** Gives the memory to the next `open`. Neither the rows nor their batches may be used afterwards. */

@@ -112,6 +112,27 @@ test.each([
   expect(Buffer.from(await streamOf(batches)).equals(await streamOf(batchesOfRows(() => [copies])))).toBe(true);
 });
 
+test('an output in the memory of the one before it has none of its values or types', async () => {
+  const rowsOf = (cells: (id: number) => object) => Array.from({ length: 2 * BATCH_ROWS }, (_, id) => cells(id));
+  const outputs = [
+    rowsOf((id) => ({ a: id, b: `text ${id}`, c: true })),
+    rowsOf((id) => ({ a: id < 9 ? null : `é${id}`, b: id < 5 ? null : id / 2, c: null })),
+    rowsOf((id) => ({ a: id < 7 ? null : id, b: id < 3 ? null : 'x', c: id % 2 === 0 })).slice(0, 100),
+  ];
+  const used = new Set<UniformRows>();
+  for (const rows of outputs) {
+    const copies = new PlainRows(rows, 'result');
+    const uniform = UniformRows.open(copies.keys[0]!);
+    for (const row of rows) expect(uniform.addGiven(row, false, MIB)).not.toBeNull();
+    const stream = Buffer.from(await streamOf(uniform.batches()));
+    expect(stream.equals(await streamOf(batchesOfRows(() => [copies])))).toBe(true);
+    used.add(uniform);
+    uniform.release();
+  }
+  expect(used.size).toBe(1);
+  expect(used.has(UniformRows.open(['a', 'b']))).toBe(false);
+});
+
 test('a row that is changed after its emit is stored as it was', async () => {
   const file = new RowFile(path, undefined, MIB);
   const row = { id: 0 };

@@ -159,6 +159,41 @@ test('a split takes no point from a call that has read its end', async () => {
   expect(ended).toMatchObject({ ending: 'complete', cursor: 7 });
 });
 
+test('quick points are begun one by one, and a split takes none of their run', async () => {
+  let splitAt = 0;
+  const points: number[] = [];
+  const ended = await run(
+    async (task, progress) => {
+      for await (const point of task.points()) {
+        const host = new SharedProgress(progress.buffer);
+        points.push(host.begun - 1);
+        if (point === 3_500) splitAt = host.keepHalf(1, 0);
+      }
+    },
+    { end: 10_000 },
+  );
+  expect(splitAt).toBeGreaterThan(3_501);
+  expect(splitAt).toBeLessThanOrEqual(3_516);
+  expect(points).toEqual(Array.from({ length: splitAt }, (_, point) => point));
+  expect(ended).toMatchObject({ ending: 'complete', cursor: splitAt });
+});
+
+test('a run of quick points ends with its call, and at a stop', async () => {
+  const sizes: number[] = [];
+  const ended = await run(
+    async (task, progress) => {
+      sizes.push(0);
+      for await (const point of task.points()) {
+        sizes[sizes.length - 1]!++;
+        if (point === 10_000) progress.stop();
+      }
+    },
+    { end: 20_000 },
+  );
+  expect(sizes.slice(-4)).toEqual([1_024, 2_048, 4_096, 1_810]);
+  expect(ended).toMatchObject({ ending: 'release', cursor: 10_001, begun: 10_001 });
+});
+
 test('a call that has read its end and throws counts all its points as begun', async () => {
   const ended = await run(async (task) => {
     if (task.end === 7) throw new Error('the update of the range has failed');
