@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { gzipSync } from 'node:zlib';
+import { gunzipSync, gzipSync } from 'node:zlib';
 import { tableFromArrays, tableFromIPC, tableToIPC } from 'apache-arrow';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
@@ -68,17 +68,18 @@ describe('dataset put', () => {
     expect(Buffer.from(stdout, 'latin1').toString()).toBe('{"id":1,"city":"Köln"}\n');
   });
 
-  test('reads back the TSV, the workbook and the CSV with decimal commas that dataset get writes', async () => {
+  test('reads back the TSV, the workbook, the gzip and the CSV with decimal commas that dataset get writes', async () => {
     const csv = 'zip,price\n007,1.5\n';
     await dataset(`put a ${file('a.csv', Buffer.from(csv))}`);
     const german = '--output-separator semicolon --output-decimal-mark comma';
     expect((await dataset(`get a ${german}`)).stdout).toBe('zip;price\n007;1,5\n');
     expect(await dataset(`get a -o parquet ${german}`)).toMatchObject({ exit: 2, stdout: '' });
-    for (const path of [join(directory, 'b.tsv'), join(directory, 'b.xlsx')]) {
+    for (const path of [join(directory, 'b.tsv'), join(directory, 'b.xlsx'), join(directory, 'b.csv.gz')]) {
       await dataset(`get a ${path}`);
       expect(await dataset(`put b ${path}`)).toMatchObject({ exit: 0, stderr: '' });
       expect((await dataset('get b -o csv')).stdout).toBe(csv);
     }
+    expect(gunzipSync(readFileSync(join(directory, 'b.csv.gz'))).toString()).toBe(csv);
   });
 
   test('warns of numbers that may be codes, until their types are given', async () => {

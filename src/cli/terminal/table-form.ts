@@ -69,7 +69,14 @@ export function askedStyle(args: CliArguments): CsvStyle | null {
   };
 }
 
+/** Whether the file's name asks for text that is compressed with gzip. */
+export function isGzipped(file: string): boolean {
+  const name = /\.gz$/i.test(file) ? nameOfFile(file.slice(0, -'.gz'.length)) : null;
+  return name !== null && !BINARY.includes(name === 'tsv' ? 'csv' : name);
+}
+
 function nameOfFile(file: string): (typeof OUTPUT_FORMATS)[number] | null {
+  if (isGzipped(file)) return nameOfFile(file.slice(0, -'.gz'.length));
   return /\.(tsv|tab)$/i.test(file) ? 'tsv' : /\.xlsx$/i.test(file) ? 'xlsx' : formatOfTarget(file);
 }
 

@@ -9,7 +9,7 @@
 import type { TableForm } from '../../run/model/input.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
 import { type CliIo, writeAll } from './io.ts';
-import { askedForm, OUTPUT_FORMATS, STYLE_OPTIONS } from './table-form.ts';
+import { askedForm, isGzipped, OUTPUT_FORMATS, STYLE_OPTIONS } from './table-form.ts';
 import { counting, createTransferView } from './transfer-progress.ts';
 
 export const FILE_ARGUMENT = {
@@ -56,7 +56,16 @@ export async function writeOutput(
 ): Promise<void> {
   if (file === STDOUT_FILE) return writeAll(io.stdout, body);
   const { writeFileAtomic } = await import('../../data/blobs/files/atomic-file.ts');
-  return writeFileAtomic(file, body);
+  return writeFileAtomic(file, isGzipped(file) ? gzipped(body) : body);
+}
+
+async function* gzipped(body: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const [{ pipeline }, { createGzip }] = await Promise.all([import('node:stream'), import('node:zlib')]);
+  // A source may reuse the memory of a chunk. The pipeline passes an error on to its last stream.
+  async function* copies(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of body) yield Buffer.from(chunk);
+  }
+  yield* pipeline(copies, createGzip(), () => {});
 }
 
 /**
