@@ -56,7 +56,8 @@ class TableIndex {
     const dense = denseRangeOf(rows);
     const hashedLength = 2 * 2 ** Math.ceil(Math.log2(rows.count / LOAD_MAX + 1));
     this.#dense = dense;
-    this.#slots = new Int32Array(dense === null ? hashedLength : dense.end - dense.start + 1);
+    // A new page that is read before it is written faults twice.
+    this.#slots = new Int32Array(dense === null ? hashedLength : dense.end - dense.start + 1).fill(0);
     for (let row = rows.count - 1; row >= 0; row--) this.#prepend(row);
   }
 
