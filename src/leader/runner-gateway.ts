@@ -147,6 +147,13 @@ export class RunnerGateway {
     return worker !== undefined && this.#sessionOf(worker)?.movesWindows === true && !offersPipeline(worker, name);
   }
 
+  /** Whether a runner of this job type has claimed without asking for moving windows. */
+  hasFixedWindows(name: string): boolean {
+    return [...this.#options.table.workers()].some(
+      (worker) => this.#sessionOf(worker)?.movesWindows === false && worker.offers.some((offer) => offer.name === name),
+    );
+  }
+
   /** Returns the error with which a request must be refused; null if it is allowed. */
   refusalOf(request: RunnerRequest | (RunnerDemand & { readonly kind: 'demand' })): PolarisError | null {
     return this.#options.fresh() ? this.#faultOf(request) : new PolarisError('NO_LEADER');

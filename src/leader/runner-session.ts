@@ -95,8 +95,8 @@ type Leases = Extract<LeaderMessage, { type: 'leases' }>;
 export class RunnerSession {
   readonly worker: NodeId;
   readonly session: Incarnation;
-  /** Whether the runner's last claim has asked for tasks with a moving window. */
-  movesWindows = false;
+  /** Whether the runner's last claim has asked for tasks with a moving window; null before its first. */
+  movesWindows: boolean | null = null;
   readonly #options: RunnerSessionOptions;
   readonly #open = new Set<OpenRequest>();
   #sequence = 0;

@@ -212,6 +212,8 @@ export class FakeNode implements NodeApi {
     });
   }
 
+  hasFixedWindows = (): boolean => false;
+
   blockedReason(): string | null {
     return this.throttled;
   }

@@ -59,6 +59,16 @@ describe('submit', () => {
     expect(await commitEvery({ id: ID_1 })).toBe(5_000);
   });
 
+  test('a job of runners has the largest commitEvery only if their windows move, and a crash may repeat points', async () => {
+    const commitEvery = async (options = {}) =>
+      (await submit({ ...GOOD, name: 'resize', options })).json().options.commitEvery;
+    node.pen.join('@py', ['resize']);
+    expect(await commitEvery()).toBe(1_000_000);
+    expect(await commitEvery({ delivery: 'at-most-once' })).toBe(100);
+    node.hasFixedWindows = () => true;
+    expect(await commitEvery()).toBe(100);
+  });
+
   test('many jobs have one result each', async () => {
     await submit({ ...GOOD, id: ID_1 });
     const jobs = [{ ...GOOD }, { ...GOOD, id: ID_1 }, { ...GOOD, id: ID_1, end: 11 }, { ...GOOD, name: 'nope' }];

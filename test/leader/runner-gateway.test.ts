@@ -7,7 +7,7 @@ import { PolarisError } from '../../src/base/errors.ts';
 import { runnerId } from '../../src/base/ids/runner-id.ts';
 import { PACE_MS_MIN } from '../../src/leader/fleet-pace.ts';
 import type { RunnerAnswer } from '../../src/protocol/api/runner-api.ts';
-import { jobId } from '../state/fixtures.ts';
+import { jobId, MAIL } from '../state/fixtures.ts';
 import { LeaderBench, TTL } from './leader-bench.ts';
 import { answerOf, codeOf, requestsFor, WORKER } from './runner-requests.ts';
 
@@ -20,6 +20,15 @@ beforeEach(() => {
 const { join, claim, report, work } = requestsFor(() => bench);
 
 describe('a claim', () => {
+  test('without moving windows is noted for the job types of its runner', () => {
+    const { runners } = bench.leader;
+    const [session, other] = [join(), join({ worker: runnerId('other') })];
+    claim(session, { movingWindows: true });
+    expect(runners.hasFixedWindows(MAIL)).toBe(false);
+    claim(other, { worker: runnerId('other') });
+    expect([runners.hasFixedWindows(MAIL), runners.hasFixedWindows('resize')]).toEqual([true, false]);
+  });
+
   test('waits for work, and is answered in the turn in which it is granted', () => {
     const session = join();
     const pending = claim(session);

@@ -19,11 +19,15 @@ import { functionCommitEvery } from '../../worker/jobhost/function/description.t
 const WINDOW_ROUNDS = 16;
 const AT_MOST_ONCE_ROUNDS = 2;
 
-/** The default grows with `parallel`, since a single task may run all concurrent calls of the job. */
+/**
+ * The default grows with `parallel`, since a single task may run all concurrent calls of the job.
+ * @param claimsByTime whether the job is for runners, whose moving windows bound what a crash repeats
+ */
 export function defaultCommitEvery(
   type: JobTypeInfo | undefined,
   spec: Pick<JobSpec, 'name' | 'metadata' | 'options' | 'code' | 'concurrency'>,
   delivery: Delivery,
+  claimsByTime = false,
 ): number {
   const { commitEvery, parallel } = spec.options;
   if (isFunction(spec.code)) {
@@ -33,7 +37,7 @@ export function defaultCommitEvery(
   if (spec.concurrency !== undefined)
     return type?.commitEvery ?? functionCommitEvery(delivery, null, parallel ?? spec.concurrency);
   const isUsersClient = type !== undefined && type.isBundled !== true && exposureOf(type, spec) === 'window';
-  if (isUsersClient && delivery === 'at-least-once') return type.commitEvery ?? WORK_COMMIT_EVERY;
+  if ((isUsersClient || claimsByTime) && delivery === 'at-least-once') return type?.commitEvery ?? WORK_COMMIT_EVERY;
   const rounds = delivery === 'at-most-once' ? AT_MOST_ONCE_ROUNDS : WINDOW_ROUNDS;
   const window = rounds * (parallel ?? 0) * (traitsOf(spec).callPoints ?? 0);
   return Math.max(type?.commitEvery ?? commitEvery, Math.min(window, COMMIT_EVERY_MAX));

@@ -216,6 +216,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const known = await readTable(context.api, 'local', (table) => ({
     offered: table.everOffered(spec.name),
     onRunners: kindOnRunners(table, spec.name),
+    hasFixedWindows: context.api.hasFixedWindows(spec.name),
     before: (id === null ? undefined : table.job(id))?.spec,
   }));
   if (type === undefined && !known.offered) throw unknownType(context.api, spec.name);

@@ -23,6 +23,8 @@ export interface KnownType {
   readonly type: JobTypeInfo | undefined;
   /** How the type runs if only runners offer it; null if a node offers it, or if no worker does. */
   readonly onRunners: 'function' | 'pipeline' | null;
+  /** Whether one of those runners has no moving windows. */
+  readonly hasFixedWindows?: boolean;
   /**
    * The spec that an earlier copy of the request created. Its values that came from the job type are kept, even if this
    * leader has another version of the type, because a repeated request must yield an equal spec.
@@ -76,7 +78,8 @@ export async function specForType(
   const partitions = (before === undefined ? type?.partitions : before.partitions) ?? null;
   if (partitions === null) checkUnkeyed(spec);
   const submitted = before && submittedOptions(before);
-  const typeDefault = submitted?.commitEvery ?? defaultCommitEvery(type, spec, delivery);
+  const claimsByTime = type === undefined && onRunners === 'function' && known.hasFixedWindows !== true;
+  const typeDefault = submitted?.commitEvery ?? defaultCommitEvery(type, spec, delivery, claimsByTime);
   const commitEvery = job.hasCommitEvery ? spec.options.commitEvery : typeDefault;
   if (before === undefined) checkFunction(spec.code, metadata, { commitEvery });
   const wasAdapted = submitted?.taskSize === null || spec.options.parallel !== null;

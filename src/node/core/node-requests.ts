@@ -377,6 +377,10 @@ export class NodeRequests implements NodeApi {
     return this.#node.leadership()?.leader.blockedReason(id, rights) ?? null;
   }
 
+  hasFixedWindows(name: string): boolean {
+    return this.#node.leadership()?.leader.runners.hasFixedWindows(name) ?? false;
+  }
+
   noticeFailure(id: JobId, rights?: readonly HookRight[]): NoticeFailure | null {
     return this.#node.leadership()?.leader.noticeFailure(id, rights) ?? null;
   }

@@ -171,6 +171,7 @@ export class NamespaceApi implements NodeApi {
   readonly isHeld: NodeApi['isHeld'] = (job) => this.#all.isHeld(job);
   readonly uncollected: NodeApi['uncollected'] = (job) => this.#all.uncollected(job);
   readonly waitingOutputs: NodeApi['waitingOutputs'] = (job) => this.#all.waitingOutputs(job);
+  readonly hasFixedWindows: NodeApi['hasFixedWindows'] = (name) => this.#all.hasFixedWindows(name);
   readonly blockedReason: NodeApi['blockedReason'] = (id, rights) => this.#all.blockedReason(id, rights);
   readonly noticeFailure: NodeApi['noticeFailure'] = (id, rights) => this.#all.noticeFailure(id, rights);
 

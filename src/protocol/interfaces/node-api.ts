@@ -152,6 +152,8 @@ export interface NodeApi extends Place {
    * itself.
    */
   scheduleError(key: string): ScheduleError | null;
+  /** Whether a runner of this job type has claimed without asking for moving windows. Only the leader knows. */
+  hasFixedWindows(name: string): boolean;
   /** Null if no notice of the job has failed, or this node does not lead. `rights` as in `blockedReason`. */
   noticeFailure(id: JobId, rights?: readonly HookRight[]): NoticeFailure | null;
   /** Leader only; BAD_MEMBERSHIP if the change is invalid or would cost the quorum. */
