@@ -42,7 +42,7 @@ export const jobWait: CliCommand = {
     ['$0 job wait --label batch=42', 'all jobs that have the label now, also those that ended already'],
   ],
   epilogue:
-    'Exit codes: 0 done, 3 finished with failed ranges or skipped rows, 1 cancelled, 7 paused itself, 6 timed out, 5 no leader. Of several jobs the first of 7, 3 and 1 that applies to one of them. Without a job that has the label, 1.',
+    'Exit codes: 0 succeeded, 3 finished without success, as with failed or uncertain points, 1 cancelled, 7 paused itself, 6 timed out, 5 no leader. Of several jobs the first of 7, 3 and 1 that applies to one of them. Without a job that has the label, 1.',
   async run(io, args) {
     const timeoutMs = durationOf(args, 'timeout');
     const ids = listOf(args, 'ids');
@@ -85,7 +85,7 @@ export const jobWatch: CliCommand = {
   operands: { id: JOB_ID },
   options: ANSWER_OPTIONS,
   epilogue:
-    'Exit codes: 0 done, 3 finished with failed ranges, 1 cancelled, 7 paused itself, 5 no leader. Ctrl-C does not stop the job.',
+    'Exit codes: 0 succeeded, 3 finished without success, 1 cancelled, 7 paused itself, 5 no leader. Ctrl-C does not stop the job.',
   async run(io, args) {
     const client = await clientOf(io, args);
     const { exit } = await waitForJob(io, client, positionalOf(args, 'id'), {
