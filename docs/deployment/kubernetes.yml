@@ -73,7 +73,7 @@ spec:
                   matchLabels: { app: polaris }
       containers:
         - name: node
-          image: localhost/polaris:0.7.0
+          image: localhost/polaris:0.8.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -162,7 +162,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: node
-          image: localhost/polaris:0.7.0
+          image: localhost/polaris:0.8.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

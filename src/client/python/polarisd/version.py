@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import pathlib
 
-RELEASE = "0.7.0"
+RELEASE = "0.8.0"
 """The release number, which is the same as that of the nodes."""
 
 
