@@ -6,13 +6,15 @@ import { describe, expect, test } from 'vitest';
 import { MemoryData } from '../../src/client/testing/memory-data.ts';
 import { runJobType } from '../../src/client/testing/run-job-type.ts';
 import { resultOf } from '../../src/client/testing/tested-master.ts';
+import { copyRows } from '../../src/data/arrow/row-copies.ts';
+import { PlainRows } from '../../src/data/rows/plain-rows.ts';
 import { spelledDate } from '../../src/data/rows/tagged-json.ts';
 import { type GroupAggregate, type GroupsSpec, groupBy, type TaskContext } from '../../src/index.ts';
 import { describeExports, exportedType } from '../../src/jobtype/exported-type.ts';
 import { groupingOf } from '../../src/jobtype/grouping.ts';
 import { SharedProgress } from '../../src/worker/jobhost/protocol/shared-progress.ts';
 import { combineFor } from '../../src/worker/jobhost/thread/task/combined-emits.ts';
-import { RunningTask } from '../../src/worker/jobhost/thread/task/running-task.ts';
+import { type Combine, RunningTask } from '../../src/worker/jobhost/thread/task/running-task.ts';
 
 const COUNT: GroupAggregate = { fn: 'count', as: 'count' };
 const SUM: GroupAggregate = { fn: 'sum', column: 'value', as: 'sum' };
@@ -161,14 +163,22 @@ describe('a subclass', () => {
   });
 });
 
+/** Like the outputs of a job host, it has copied a batch when `emit` returns. */
+class CopyingData extends MemoryData {
+  override emit(given: unknown, work: { start: number; end: number }): Promise<void> {
+    const batch = given as RecordBatch;
+    return super.emit(given instanceof PlainRows ? given : copyRows(batch, 0, batch.numRows), work);
+  }
+}
+
 describe('a task that combines', () => {
   const Master = groupBy(SPEC);
   const END = 1_000;
 
   /** Runs a task, and returns its stored rows, its cursor, and what a Master makes of the rows. */
-  async function run(work: (task: TaskContext) => Promise<void>) {
+  async function run(work: (task: TaskContext) => Promise<void>, shared?: Combine) {
     const progress = SharedProgress.create(0, END, END, Number.POSITIVE_INFINITY);
-    const data = new MemoryData(null);
+    const data = new CopyingData(null);
     const options = { delivery: 'at-least-once', commitEvery: 2 * END } as const;
     const order = {
       job: 'j',
@@ -191,7 +201,7 @@ describe('a task that combines', () => {
       log() {},
       data: () => data,
     });
-    const combine = await combineFor(groupingOf(Master.prototype)!);
+    const combine = shared ?? (await combineFor(groupingOf(Master.prototype)!));
     const performing = task.perform(work, { isPlain: true, isRepeatable: true, combine });
     const error = await performing.then(() => void task.finish(), String);
     task.close();
@@ -236,6 +246,19 @@ describe('a task that combines', () => {
       expect(await resultOf()).toEqual(sumBelow(cursor));
     },
   );
+
+  test('gets no rows of a failed task, nor of one that runs beside it in its thread', async () => {
+    const combine = await combineFor(groupingOf(Master.prototype)!);
+    const work = (badPoint: number) => async (task: TaskContext) => {
+      for await (const point of task.points()) {
+        await task.emit(FORMS.rows(point));
+        if (point === badPoint) throw new Error('bad point');
+      }
+    };
+    expect((await run(work(100), combine)).error).toBe('Error: bad point');
+    for (const { resultOf } of await Promise.all([run(work(-1), combine), run(work(-1), combine)]))
+      expect(await resultOf()).toEqual(sumBelow(END));
+  });
 
   test('keeps nothing of a rejected emit, and copies a row that the code changes', async () => {
     const row = { key: 'k', value: 0 };

@@ -5,7 +5,7 @@
 import { classOf } from '../../base/collections/object-kinds.ts';
 import { PlainRows } from '../rows/plain-rows.ts';
 import { parseTaggedJson, spelledDate, taggedJson } from '../rows/tagged-json.ts';
-import { grown } from './grown.ts';
+import { grown, zeroed } from './grown.ts';
 import type { PartialReader, PartialWriter } from './partial.ts';
 
 /** The tags are stored in partials. The cell has no value yet. */
@@ -35,18 +35,30 @@ export class Cells {
   /** It ends with the last cell that has had a text. */
   texts: string[] = [];
 
-  static read(reader: PartialReader): Cells {
-    const cells = new Cells();
-    cells.tags = reader.array<Uint8Array>();
-    cells.numbers = reader.numbers(cells.tags.length);
-    cells.texts = reader.value();
-    return cells;
+  /** Replaces the first cells by those of a partial. */
+  read(reader: PartialReader, count: number): void {
+    const tag = reader.value<number | null>();
+    this.reserve(count);
+    if (tag === null) this.tags.set(reader.array());
+    else this.tags.fill(tag, 0, count);
+    reader.numbers(this.numbers.subarray(0, count));
+    this.texts = reader.value();
   }
 
   write(writer: PartialWriter, start: number, end: number): void {
-    writer.array(this.tags.subarray(start, end));
+    const tag = this.tags[start]!;
+    const isUniform = this.tagsOf(start, end) === 1 << tag;
+    writer.value(isUniform ? tag : null);
+    if (!isUniform) writer.array(this.tags.subarray(start, end));
     writer.numbers(this.numbers.subarray(start, end));
     writer.value(this.texts.slice(start, end));
+  }
+
+  /** Makes the cells from `start` to `end` the last ones, and EMPTY. */
+  reset(start: number, end: number): void {
+    this.tags = zeroed(this.tags, start, end);
+    this.numbers = zeroed(this.numbers, start, end);
+    if (this.texts.length > start) this.texts.length = start;
   }
 
   reserve(count: number): void {
@@ -117,11 +129,11 @@ export class Cells {
     }
   }
 
-  /** Returns the set of the tags that the first cells have. */
-  tagsOf(count: number): number {
+  /** Returns the set of the tags that these cells have. */
+  tagsOf(start: number, end: number): number {
     const { tags } = this;
     let found = 0;
-    for (let at = 0; at < count; at++) found |= 1 << tags[at]!;
+    for (let at = start; at < end; at++) found |= 1 << tags[at]!;
     return found;
   }
 

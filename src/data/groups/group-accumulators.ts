@@ -9,15 +9,16 @@ import { finerDigits } from '../lookups/lookup-keys.ts';
 import { ExactSum } from '../windows/exact-sum.ts';
 import { BIGINT, Cells, DATE_TAGS, EMPTY, NULL, NUMBER, TEXT, WIDE_BIGINT } from './cells.ts';
 import type { GroupFunction } from './group-spec.ts';
-import { grown } from './grown.ts';
+import { grown, zeroed } from './grown.ts';
 import { SKIPPED } from './key-table.ts';
-import type { PartialReader, PartialWriter } from './partial.ts';
+import { type PartialReader, type PartialWriter, scratchNumbers } from './partial.ts';
 
 export interface Accumulators {
   /** The texts that the groups hold, if they can hold any. */
   readonly texts?: readonly string[];
-  reserve(count: number): void;
-  /** Adds cell `i` to the group `groups[i]`. A count of rows has no cells. */
+  /** Makes the groups from `start` to `end` the last ones, and empty. */
+  reset(start: number, end: number): void;
+  /** Adds cell `i` to the group `groups[i]`, unless that is SKIPPED. A count of rows has no cells. */
   add(groups: Int32Array, cells: Cells | null): void;
   /** Adds group `i` of a partial to the group `groups[i]`, unless that is SKIPPED. */
   merge(groups: Int32Array, reader: PartialReader): void;
@@ -47,19 +48,17 @@ export function accumulatorsFor(fn: GroupFunction): Accumulators {
 class Counts implements Accumulators {
   counts = new Float64Array(0);
 
-  reserve(count: number): void {
-    this.counts = grown(this.counts, count);
+  reset(start: number, end: number): void {
+    this.counts = zeroed(this.counts, start, end);
   }
 
   add(groups: Int32Array, cells: Cells | null): void {
-    const { counts } = this;
-    for (let at = 0; at < groups.length; at++) if (cells === null || cells.tags[at] !== NULL) counts[groups[at]!]! += 1;
+    if (cells === null) countRows(this.counts, groups);
+    else countValues(this.counts, groups, cells.tags);
   }
 
   merge(groups: Int32Array, reader: PartialReader): void {
-    const { counts } = this;
-    const added = reader.numbers(groups.length);
-    for (let at = 0; at < groups.length; at++) if (groups[at] !== SKIPPED) counts[groups[at]!]! += added[at]!;
+    addCounts(this.counts, groups, reader.numbers(scratchNumbers(groups.length)));
   }
 
   write(writer: PartialWriter, start: number, end: number): void {
@@ -74,44 +73,63 @@ class Counts implements Accumulators {
   }
 }
 
+function countRows(counts: Float64Array, groups: Int32Array): void {
+  for (let at = 0; at < groups.length; at++) if (groups[at] !== SKIPPED) counts[groups[at]!]! += 1;
+}
+
+function countValues(counts: Float64Array, groups: Int32Array, tags: Uint8Array): void {
+  for (let at = 0; at < groups.length; at++) if (groups[at] !== SKIPPED && tags[at] !== NULL) counts[groups[at]!]! += 1;
+}
+
+function addCounts(counts: Float64Array, groups: Int32Array, added: Float64Array): void {
+  for (let at = 0; at < groups.length; at++) if (groups[at] !== SKIPPED) counts[groups[at]!]! += added[at]!;
+}
+
 type StoredRest = readonly [at: number, mantissa: string, exponent: number, special: number];
 
 /**
  * Exact sums. A sum is two floats, the second for the rounding errors of the first. These 106 bits hold nearly all sums,
  * and a summand that does not fit goes to an `ExactSum` beside them.
+ *
+ * A sum needs no count of its values, which would cost a further cache miss per row. Its first float is -0 until it
+ * has a value, and no addition gives -0 again.
  */
 class Sums implements Accumulators {
-  readonly #fn: 'sum' | 'mean';
-  readonly #values = new Counts();
+  /** The number of values in each group, for a mean. */
+  readonly #values: Counts | null;
   #high = new Float64Array(0);
   #low = new Float64Array(0);
   readonly #rests = new Map<number, ExactSum>();
 
   constructor(fn: 'sum' | 'mean') {
-    this.#fn = fn;
+    this.#values = fn === 'mean' ? new Counts() : null;
   }
 
-  reserve(count: number): void {
-    this.#values.reserve(count);
-    this.#high = grown(this.#high, count);
-    this.#low = grown(this.#low, count);
+  reset(start: number, end: number): void {
+    this.#values?.reset(start, end);
+    this.#high = grown(this.#high, end).fill(-0, start, end);
+    this.#low = zeroed(this.#low, start, end);
+    if (start === 0) this.#rests.clear();
   }
 
   add(groups: Int32Array, cells: Cells): void {
     const { tags, numbers, texts } = cells;
-    this.#values.add(groups, cells);
+    this.#values?.add(groups, cells);
     for (let at = 0; at < groups.length; at++) {
-      if (tags[at] === WIDE_BIGINT) this.#restOf(groups[at]!).addInteger(BigInt(texts[at]!));
-      else this.#add(groups[at]!, numbers[at]!);
+      const group = groups[at]!;
+      if (group === SKIPPED || tags[at] === NULL) continue;
+      if (tags[at] === WIDE_BIGINT) this.#restOf(group).addInteger(BigInt(texts[at]!));
+      else this.#add(group, numbers[at]! + 0);
     }
   }
 
   merge(groups: Int32Array, reader: PartialReader): void {
-    this.#values.merge(groups, reader);
-    for (const numbers of [reader.numbers(groups.length), reader.numbers(groups.length)]) {
-      for (let at = 0; at < groups.length; at++)
-        if (numbers[at] !== 0 && groups[at] !== SKIPPED) this.#add(groups[at]!, numbers[at]!);
-    }
+    this.#values?.merge(groups, reader);
+    const high = reader.numbers(scratchNumbers(groups.length));
+    for (let at = 0; at < groups.length; at++) if (groups[at] !== SKIPPED) this.#add(groups[at]!, high[at]!);
+    const low = reader.numbers(scratchNumbers(groups.length));
+    for (let at = 0; at < groups.length; at++)
+      if (low[at] !== 0 && groups[at] !== SKIPPED) this.#add(groups[at]!, low[at]!);
     for (const [at, mantissa, exponent, special] of reader.value<StoredRest[]>()) {
       if (groups[at] !== SKIPPED)
         this.#restOf(groups[at]!).combine(ExactSum.of({ mantissa: BigInt(mantissa), exponent, special }));
@@ -124,7 +142,7 @@ class Sums implements Accumulators {
       const rest = this.#rests.get(group)?.parts();
       if (rest !== undefined) rests.push([group - start, String(rest.mantissa), rest.exponent, rest.special]);
     }
-    this.#values.write(writer, start, end);
+    this.#values?.write(writer, start, end);
     writer.numbers(this.#high.subarray(start, end));
     writer.numbers(this.#low.subarray(start, end));
     writer.value(rests);
@@ -132,14 +150,14 @@ class Sums implements Accumulators {
 
   results(count: number, tags: number): Cells {
     const cells = new Cells();
-    const { counts } = this.#values;
-    const hasBigints = this.#fn === 'sum' && (tags & ((1 << BIGINT) | (1 << WIDE_BIGINT))) !== 0;
+    const counts = this.#values?.counts;
+    const hasBigints = counts === undefined && (tags & ((1 << BIGINT) | (1 << WIDE_BIGINT))) !== 0;
     const hasNumbers = (tags & (1 << NUMBER)) !== 0;
     cells.reserve(count);
     for (let group = 0; group < count; group++) {
-      if (counts[group] === 0) cells.put(group, NULL, 0);
+      if (Object.is(this.#high[group], -0) && !this.#hasRest(group)) cells.put(group, NULL, 0);
       else if (hasBigints) cells.set(group, this.#integer(group, hasNumbers));
-      else cells.put(group, NUMBER, this.#rounded(group, this.#fn === 'sum' ? 1 : counts[group]!));
+      else cells.put(group, NUMBER, this.#rounded(group, counts === undefined ? 1 : counts[group]!));
     }
     return cells;
   }
@@ -156,6 +174,10 @@ class Sums implements Accumulators {
       this.#low[group] = errors;
     }
     this.#high[group] = sum;
+  }
+
+  #hasRest(group: number): boolean {
+    return this.#rests.size > 0 && this.#rests.has(group);
   }
 
   #restOf(group: number): ExactSum {
@@ -175,7 +197,7 @@ class Sums implements Accumulators {
   /** A single operation on floats rounds once. */
   #rounded(group: number, divisor: number): number {
     const low = this.#low[group]!;
-    const isSingle = (divisor === 1 || low === 0) && (this.#rests.size === 0 || !this.#rests.has(group));
+    const isSingle = (divisor === 1 || low === 0) && !this.#hasRest(group);
     return isSingle ? (this.#high[group]! + low) / divisor : this.#exact(group).dividedBy(divisor);
   }
 
@@ -191,19 +213,21 @@ class Sums implements Accumulators {
 /** An aggregate that keeps one of the values. The cells of a partial are then added like those of rows. */
 abstract class Choices implements Accumulators {
   protected readonly chosen = new Cells();
+  readonly #merged = new Cells();
 
   get texts(): readonly string[] {
     return this.chosen.texts;
   }
 
-  reserve(count: number): void {
-    this.chosen.reserve(count);
+  reset(start: number, end: number): void {
+    this.chosen.reset(start, end);
   }
 
   abstract add(groups: Int32Array, cells: Cells): void;
 
   merge(groups: Int32Array, reader: PartialReader): void {
-    this.add(groups, Cells.read(reader));
+    this.#merged.read(reader, groups.length);
+    this.add(groups, this.#merged);
   }
 
   write(writer: PartialWriter, start: number, end: number): void {
@@ -225,9 +249,15 @@ class Ends extends Choices {
 
   add(groups: Int32Array, cells: Cells): void {
     const { chosen } = this;
+    const { tags: heldTags, numbers: held } = chosen;
+    const { tags, numbers } = cells;
+    const isLast = this.#isLast;
     for (let at = 0; at < groups.length; at++) {
       const group = groups[at]!;
-      if (group !== SKIPPED && (this.#isLast || chosen.tags[group] === EMPTY)) chosen.copy(group, cells, at);
+      if (group === SKIPPED || (!isLast && heldTags[group] !== EMPTY)) continue;
+      heldTags[group] = tags[at]!;
+      held[group] = numbers[at]!;
+      if (tags[at]! >= TEXT) chosen.copy(group, cells, at);
     }
   }
 }
@@ -245,12 +275,13 @@ class Extremes extends Choices {
   add(groups: Int32Array, cells: Cells): void {
     const { chosen } = this;
     const { tags, numbers } = cells;
+    const { tags: heldTags, numbers: held } = chosen;
     const sign = this.#sign;
     for (let at = 0; at < groups.length; at++) {
       const group = groups[at]!;
       if (group === SKIPPED || tags[at]! <= NULL) continue;
-      const lead = sign * (numbers[at]! - chosen.numbers[group]!);
-      if (chosen.tags[group] === EMPTY || lead > 0 || (!(lead < 0) && this.#breaksTie(group, cells, at)))
+      const lead = sign * (numbers[at]! - held[group]!);
+      if (heldTags[group] === EMPTY || lead > 0 || (!(lead < 0) && this.#breaksTie(group, cells, at)))
         chosen.copy(group, cells, at);
     }
   }

@@ -86,7 +86,7 @@ export function planGroups(spec: GroupsSpec): GroupPlan {
       as,
       column: column === undefined ? null : columns.indexOf(column),
     })),
-    identity: JSON.stringify([1, keys, aggregates.map(({ fn, column }) => [fn, column ?? null])]),
+    identity: JSON.stringify([2, keys, aggregates.map(({ fn, column }) => [fn, column ?? null])]),
   };
 }
 

@@ -18,7 +18,8 @@ import { parseTaggedJson, spelledDate, taggedJson } from '../rows/tagged-json.ts
 import { checkedText, isDate } from './cells.ts';
 import { badData, shown } from './group-spec.ts';
 import { grown } from './grown.ts';
-import type { PartialReader, PartialWriter } from './partial.ts';
+import { type PartialReader, type PartialWriter, scratchNumbers } from './partial.ts';
+import { UTF8_BYTES_PER_UNIT_MAX, writeAscii } from './short-text.ts';
 
 export const NULL_KEY = 0xf5;
 const FALSE_KEY = 0xf6;
@@ -35,9 +36,6 @@ const WORD_BYTES = 4;
 const FLOAT_BYTES = 8;
 /** Room beyond a value's text: for its marker, its float, END, and the padding of the key. */
 const SPARE_BYTES = 16;
-/** Up to this length, a loop encodes ASCII faster than a native call. */
-const LOOP_LENGTH_MAX = 40;
-const UTF8_BYTES_PER_UNIT_MAX = 3;
 /** Positions of bytes are 32-bit integers. */
 const KEY_BYTES_MAX = 2 * GIB - WORD_BYTES;
 
@@ -46,10 +44,13 @@ export class KeyList {
   words: Int32Array = new Int32Array(0);
   /** Views of `words`. */
   bytes: Buffer = Buffer.alloc(0);
-  #floats: DataView = new DataView(this.words.buffer);
+  #view: DataView = new DataView(this.words.buffer);
   /** Key `i` has the words from `starts[i]` to `starts[i + 1]`. */
   starts: Int32Array = new Int32Array(1);
-  hashes: Int32Array = new Int32Array(0);
+  /** False only if no key has notes. */
+  hasNotes = false;
+  #hashes: Int32Array = new Int32Array(0);
+  #hashedCount = 0;
   readonly #names: readonly string[];
   /** The end of the key that is being written, in bytes. */
   #at = 0;
@@ -59,24 +60,28 @@ export class KeyList {
     this.#names = names;
   }
 
-  static read(reader: PartialReader, names: readonly string[]): KeyList {
-    const list = new KeyList(names);
-    list.hashes = reader.array<Int32Array>();
-    list.count = list.hashes.length;
-    list.#use(reader.array<Int32Array>());
-    const lengths = reader.numbers(list.count);
-    const starts = new Int32Array(list.count + 1);
-    for (let at = 0; at < lengths.length; at++) starts[at + 1] = starts[at]! + lengths[at]!;
-    list.starts = starts;
-    return list;
+  /** Replaces all keys by a view of those of a partial. */
+  read(reader: PartialReader): void {
+    this.clear();
+    this.count = reader.value();
+    this.hasNotes = reader.value();
+    this.#use(reader.array<Int32Array>());
+    this.reserve(this.count);
+    const { starts } = this;
+    const lengths = reader.numbers(scratchNumbers(this.count));
+    for (let at = 0, end = 0; at < lengths.length; at++) {
+      end = (end + (lengths[at]! | 0)) | 0;
+      starts[at + 1] = end;
+    }
   }
 
   write(writer: PartialWriter, start: number, end: number): void {
     const { starts } = this;
-    const lengths = new Float64Array(end - start);
-    for (let at = start; at < end; at++) lengths[at - start] = starts[at + 1]! - starts[at]!;
-    writer.array(this.hashes.subarray(start, end));
+    const lengths = scratchNumbers(end - start);
+    writer.value(end - start);
+    writer.value(this.hasNotes);
     writer.array(this.words.subarray(starts[start], starts[end]));
+    for (let at = start; at < end; at++) lengths[at - start] = starts[at + 1]! - starts[at]!;
     writer.numbers(lengths);
   }
 
@@ -88,38 +93,71 @@ export class KeyList {
   /** Makes room for this many keys. */
   reserve(count: number): void {
     this.starts = grown(this.starts, count + 1);
-    this.hashes = grown(this.hashes, count);
+  }
+
+  /** Makes room to append all keys of another list. */
+  reserveFor(other: KeyList): void {
+    const bytes = this.bytesOf(0, this.count) + other.bytesOf(0, other.count) + SPARE_BYTES;
+    if (bytes > this.bytes.length) this.#grow(bytes);
+    this.reserve(this.count + other.count);
+    this.hasNotes ||= other.hasNotes;
   }
 
   /** Keeps the first keys, and drops one that is half written. */
   truncate(count: number): void {
     this.count = count;
+    this.#hashedCount = Math.min(this.#hashedCount, count);
     this.#at = WORD_BYTES * this.starts[count]!;
     this.#notes = null;
   }
 
-  /** Appends a key of another list. */
+  clear(): void {
+    this.truncate(0);
+    this.hasNotes = false;
+  }
+
+  /** Appends a key of another list. `reserve` must have made room for it. */
   append(from: KeyList, index: number): void {
     const start = from.starts[index]!;
     const length = from.starts[index + 1]! - start;
     const at = this.starts[this.count]!;
-    if (at + length > this.words.length) this.#grow(WORD_BYTES * (at + length));
+    const bytes = WORD_BYTES * (at + length) + SPARE_BYTES;
+    if (bytes > this.bytes.length) this.#grow(bytes);
     const { words } = this;
     const source = from.words;
     for (let word = 0; word < length; word++) words[at + word] = source[start + word]!;
-    this.hashes[this.count] = from.hashes[index]!;
+    this.hasNotes ||= from.hasNotes;
     this.starts[++this.count] = at + length;
   }
 
-  /** Returns true if a key has the identity of one in another list. */
-  equals(index: number, other: KeyList, otherIndex: number): boolean {
-    const { words } = this;
-    const start = this.starts[index]!;
-    const otherStart = other.starts[otherIndex]!;
-    const length = Math.min(this.starts[index + 1]! - start, other.starts[otherIndex + 1]! - otherStart);
-    let word = 0;
-    while (word < length && words[start + word] === other.words[otherStart + word]) word++;
-    return word === length || WORD_BYTES * (start + word) >= this.#identityEnd(index);
+  /** Returns an array that begins with the hash of each key's identity. */
+  hashes(): Int32Array {
+    if (this.#hashedCount < this.count) {
+      this.#hashes = grown(this.#hashes, this.count);
+      this.#hash(this.#hashedCount, this.count);
+      this.#hashedCount = this.count;
+    }
+    return this.#hashes;
+  }
+
+  /** Returns the word after the identity of a key. */
+  identityEnd(index: number): number {
+    let at = this.startOf(index);
+    for (let column = 0; column < this.#names.length; column++) at = this.after(at);
+    return (at + WORD_BYTES - 1) >> 2;
+  }
+
+  #hash(start: number, end: number): void {
+    const { words, starts, hasNotes } = this;
+    const hashes = this.#hashes;
+    for (let at = start; at < end; at++) {
+      let hash = 0;
+      for (let word = starts[at]!, last = hasNotes ? this.identityEnd(at) : starts[at + 1]!; word < last; word++) {
+        hash = Math.imul(hash ^ words[word]!, 0x9e3779b1);
+        hash ^= hash >>> 15;
+      }
+      hashes[at] = mixed(hash);
+    }
   }
 
   // ---- writing a key: one value for each name, and then `end` ----
@@ -143,39 +181,32 @@ export class KeyList {
     this.#at = at + 1;
   }
 
+  /**
+   * Writes whole keys of one text each, which is valid UTF-8, a word at a time. Returns their number. It leaves out
+   * the last texts, whose last word would reach beyond the source.
+   */
+  putTextKeys(source: Uint8Array, offsets: Int32Array, count: number): number {
+    let safeCount = count;
+    while (safeCount > 0 && offsets[safeCount]! + WORD_BYTES > source.length) safeCount--;
+    this.#room(offsets[safeCount]! - offsets[0]! + WORD_BYTES * safeCount);
+    copyTexts(new DataView(source.buffer, source.byteOffset, source.length), offsets, safeCount, this);
+    this.truncate(this.count + safeCount);
+    return safeCount;
+  }
+
   /** Ends the key. `reserve` must have made room for it. */
   end(): void {
     this.#pad();
-    const { words, count } = this;
-    let hash = 0;
-    for (let word = this.starts[count]!, end = this.#at >> 2; word < end; word++) {
-      hash = Math.imul(hash ^ words[word]!, 0x9e3779b1);
-      hash ^= hash >>> 15;
-    }
-    this.hashes[count] = mixed(hash);
     if (this.#notes !== null) this.#putNotes();
-    this.starts[count + 1] = this.#at >> 2;
-    this.count = count + 1;
+    this.starts[++this.count] = this.#at >> 2;
   }
 
   #putString(text: string): void {
-    const { length } = text;
-    if (length <= LOOP_LENGTH_MAX) {
-      const bytes = this.#room(length);
-      const start = this.#at;
-      let bits = 0;
-      for (let at = 0; at < length; at++) {
-        const unit = text.charCodeAt(at);
-        bits |= unit;
-        bytes[start + at] = unit;
-      }
-      bytes[start + length] = END;
-      if (bits < 0x80) {
-        this.#at = start + length + 1;
-        return;
-      }
-    }
-    if (isWellFormed(text)) this.#putText(text);
+    const bytes = this.#room(text.length);
+    if (writeAscii(text, bytes, this.#at)) {
+      this.#at += text.length;
+      bytes[this.#at++] = END;
+    } else if (isWellFormed(text)) this.#putText(text);
     else this.#putOther(text);
   }
 
@@ -192,7 +223,7 @@ export class KeyList {
   #putFloat(marker: number, number: number): void {
     this.#putMarker(marker);
     // As in a Map, -0 is 0 and all NaNs are one.
-    this.#floats.setFloat64(this.#at, Number.isNaN(number) ? Number.NaN : number + 0, true);
+    this.#view.setFloat64(this.#at, Number.isNaN(number) ? Number.NaN : number + 0, true);
     this.#at += FLOAT_BYTES;
   }
 
@@ -234,14 +265,16 @@ export class KeyList {
       this.#putText(text);
     }
     this.#notes = null;
+    this.hasNotes = true;
     this.#pad();
   }
 
   #pad(): void {
-    const { bytes } = this;
-    let at = this.#at;
-    while ((at & (WORD_BYTES - 1)) !== 0) bytes[at++] = 0;
-    this.#at = at;
+    const at = this.#at;
+    // A key without values has no room.
+    if (at === 0) return;
+    this.#view.setInt32(at, 0);
+    this.#at = (at + WORD_BYTES - 1) & -WORD_BYTES;
   }
 
   #room(textBytes: number): Buffer {
@@ -252,15 +285,13 @@ export class KeyList {
 
   #grow(bytes: number): void {
     if (bytes > KEY_BYTES_MAX) throw badData('the keys have more than 2 GiB: group a part of the input in each job');
-    const words = new Int32Array(Math.ceil(Math.min(2 * bytes, KEY_BYTES_MAX) / WORD_BYTES));
-    words.set(this.words);
-    this.#use(words);
+    this.#use(grown(this.words, Math.ceil(bytes / WORD_BYTES), KEY_BYTES_MAX / WORD_BYTES));
   }
 
   #use(words: Int32Array): void {
     this.words = words;
     this.bytes = Buffer.from(words.buffer, words.byteOffset, words.byteLength);
-    this.#floats = new DataView(words.buffer, words.byteOffset, words.byteLength);
+    this.#view = new DataView(words.buffer, words.byteOffset, words.byteLength);
   }
 
   // ---- reading, by the positions of bytes ----
@@ -284,21 +315,20 @@ export class KeyList {
     return this.bytes[at]! < NULL_KEY || this.bytes[at] === END;
   }
 
-  /** Copies the text that begins here. Returns its end in the target. */
-  copyText(at: number, target: Uint8Array, start: number): number {
-    const { bytes } = this;
-    let end = start;
-    for (let from = at; bytes[from] !== END; from++) target[end++] = bytes[from]!;
-    return end;
+  /** Copies the text that begins here, and up to a word more. Returns its end in the target. */
+  copyText(at: number, target: DataView, start: number): number {
+    const view = this.#view;
+    for (let done = 0; ; done += WORD_BYTES) {
+      const word = view.getInt32(at + done, true);
+      target.setInt32(start + done, word, true);
+      // The lowest bit that is set here lies in the first END.
+      const ends = (~word - 0x01010101) & word & 0x80808080;
+      if (ends !== 0) return start + done + ((31 - Math.clz32(ends & -ends)) >> 3);
+    }
   }
 
   floatAt(at: number): number {
-    return this.#floats.getFloat64(at + 1, true);
-  }
-
-  /** Returns true if a key has notes. @param end the position after its last value */
-  hasNotes(index: number, end: number): boolean {
-    return end + WORD_BYTES <= this.startOf(index + 1);
+    return this.#view.getFloat64(at + 1, true);
   }
 
   /** Returns the values of a key as they were. */
@@ -337,10 +367,17 @@ export class KeyList {
         return this.bytes.toString('utf8', at, end - 1);
     }
   }
+}
 
-  #identityEnd(index: number): number {
-    let at = this.startOf(index);
-    for (let column = 0; column < this.#names.length; column++) at = this.after(at);
-    return at;
+/** Writes texts as the next keys of the list, without counting them. Like partials, it assumes a little-endian machine. */
+function copyTexts(source: DataView, offsets: Int32Array, textCount: number, { words, starts, count }: KeyList): void {
+  let to = starts[count]!;
+  for (let text = 0; text < textCount; text++) {
+    const end = offsets[text + 1]!;
+    let from = offsets[text]!;
+    for (; from + WORD_BYTES <= end; from += WORD_BYTES) words[to++] = source.getInt32(from, true);
+    const bits = (end - from) << 3;
+    words[to++] = (source.getInt32(from, true) & ~(-1 << bits)) | (END << bits);
+    starts[count + text + 1] = to;
   }
 }

@@ -10,6 +10,7 @@ import { Worker } from 'node:worker_threads';
 import { builtPath } from '../../base/system/package.ts';
 import type { GroupPlan } from './group-spec.ts';
 import { GroupTable, type OpenPartial } from './group-table.ts';
+import { KeyList } from './key-list.ts';
 import type { HashPartition } from './key-table.ts';
 
 /** Below this many groups, one thread merges faster than others start and hand their groups back. */
@@ -99,6 +100,7 @@ class RankCursor {
   readonly #ranks: Float64Array;
   #movedCount = 0;
   #open: OpenPartial | null = null;
+  readonly #keys: KeyList;
   /** What group each key of the open partial has become, and how many of them were moved. */
   #groups = new Int32Array(0);
   #at = 0;
@@ -107,21 +109,22 @@ class RankCursor {
     this.#table = table;
     this.#partials = partials as Uint8Array[];
     this.#ranks = ranks;
+    this.#keys = new KeyList(table.plan.keys);
     this.rank = ranks[0] ?? Number.POSITIVE_INFINITY;
   }
 
   move(): void {
     const table = this.#table;
     if (this.#open === null) {
-      this.#open = table.open(this.#partials.shift()!);
-      this.#groups = new Int32Array(this.#open.keys.count);
+      this.#open = table.open(this.#partials.shift()!, this.#keys);
+      this.#groups = new Int32Array(this.#keys.count);
       this.#at = 0;
     }
     this.#groups[this.#at] = table.count;
-    table.keys.append(this.#open.keys, this.#at++);
+    table.keys.append(this.#keys, this.#at++);
     this.rank = ++this.#movedCount < this.#ranks.length ? this.#ranks[this.#movedCount]! : Number.POSITIVE_INFINITY;
     if (this.#at < this.#groups.length) return;
-    table.mergeAggregates(this.#groups, this.#open.reader);
+    table.mergeAggregates(this.#groups, this.#open);
     this.#open = null;
   }
 }

@@ -4,7 +4,9 @@
  *
  * It merges in its own thread while the groups are few. From then on, threads share the work (reducer-threads.ts).
  */
-import type { RecordBatch } from 'apache-arrow';
+import type { Data, RecordBatch } from 'apache-arrow';
+import { columnsIn } from '../arrow/column-builder.ts';
+import { kindOf } from '../arrow/column-type.ts';
 import { tableRows } from '../rows/original-rows.ts';
 import { Combiner } from './combiner.ts';
 import { checkResult, resultRows, storedResult } from './group-result.ts';
@@ -31,12 +33,16 @@ export class Reducer {
     this.#groups = new GroupTable(plan);
   }
 
-  /** @throws PolarisError BAD_DATA. All later calls then throw it too */
+  /**
+   * The batch may change once this has resolved.
+   * @throws PolarisError BAD_DATA. All later calls then throw it too
+   */
   collect(emitted: RecordBatch | readonly object[]): Promise<void> {
     return this.#inTurn(async () => {
       if (Array.isArray(emitted)) return this.#collectRows(emitted);
       const batch = emitted as RecordBatch;
-      if (batch.schema.fields.some(({ name }) => name === PARTIAL_COLUMN)) return this.#collectRows(tableRows(batch));
+      const partials = columnsIn(batch).find(({ field }) => field.name === PARTIAL_COLUMN)?.data;
+      if (partials !== undefined) return this.#collectRows(rowsOfPartials(partials) ?? tableRows(batch));
       this.#combiner.addBatches([batch]);
       if (this.#combiner.isFull) await this.#mergeCombined();
     });
@@ -44,9 +50,7 @@ export class Reducer {
 
   /** @throws PolarisError BAD_DATA */
   async rows(): Promise<Row[]> {
-    const rows: Row[] = [];
-    for (const some of resultRows(await this.#table())) rows.push(...some);
-    return rows;
+    return resultRows(await this.#table());
   }
 
   /** Like `rows`, in the form that is stored fastest. */
@@ -97,4 +101,12 @@ export class Reducer {
       return this.#groups;
     });
   }
+}
+
+/** Returns rows with views of the partials. Null if the batch also has rows that no task has combined. */
+function rowsOfPartials({ type, length, nullCount, values, valueOffsets }: Data): Row[] | null {
+  if (kindOf(type) !== 'binary' || nullCount > 0 || !(valueOffsets instanceof Int32Array)) return null;
+  return Array.from({ length }, (_, at) => ({
+    [PARTIAL_COLUMN]: values.subarray(valueOffsets[at], valueOffsets[at + 1]),
+  }));
 }

@@ -2,12 +2,28 @@
 /**
  * The groups equal those of a plain loop, however the rows are divided among tasks and threads.
  */
-import type { RecordBatch } from 'apache-arrow';
+import {
+  type DataType,
+  Field,
+  Float32,
+  Float64,
+  Int8,
+  Int64,
+  type RecordBatch,
+  TimestampMillisecond,
+  Uint32,
+  Uint64,
+  Utf8,
+} from 'apache-arrow';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { arrayOf } from '../../../src/client/whole-reads.ts';
+import { batchOfColumns, dataOf } from '../../../src/data/arrow/column-builder.ts';
+import type { Value } from '../../../src/data/arrow/column-values.ts';
 import { Combiner } from '../../../src/data/groups/combiner.ts';
 import { type GroupAggregate, type GroupsSpec, planGroups } from '../../../src/data/groups/group-spec.ts';
+import { GroupTable } from '../../../src/data/groups/group-table.ts';
+import { KeyList } from '../../../src/data/groups/key-list.ts';
 import { Reducer } from '../../../src/data/groups/reducer.ts';
 import { tableRows } from '../../../src/data/rows/original-rows.ts';
 import { PlainRows } from '../../../src/data/rows/plain-rows.ts';
@@ -86,10 +102,11 @@ const arbitraryTasks = fc
 async function reduce(spec: GroupsSpec, tasks: readonly Task[], spreading = ONE_THREAD): Promise<Reducer> {
   const plan = planGroups(spec);
   const reducer = new Reducer(plan, spreading);
+  const combiner = new Combiner(plan);
   for (const { rows, combines } of tasks) {
-    const combiner = new Combiner(plan);
     for (const row of combines ? rows : []) combiner.addRows(row);
     const output = new PlainRows(combines ? combiner.output('rows') : rows, 'originals');
+    combiner.clear();
     for (const batch of batchesOfRows(() => [output])) await reducer.collect(batch);
   }
   return reducer;
@@ -154,6 +171,97 @@ test.each([1, 3])('many groups span several partials and batches, in %i threads'
   const stored = [...(await reducer.stored())] as RecordBatch[];
   expect(JSON.stringify(stored.flatMap(tableRows))).toBe(JSON.stringify(expected));
 });
+
+test.each([1, 3])(
+  'rows whose keys hardly repeat stay uncombined, and give the same groups in %i threads',
+  async (threads) => {
+    const spec = { keys: ['id', 'any'], aggregates: AGGREGATES };
+    const plan = planGroups(spec);
+    const samples = fc.sample(arbitraryRow, { seed: SEED, numRuns: 503 });
+    const distinct = Array.from({ length: 34_000 }, (_, at) => ({ id: at, whole: at }));
+    const repeated = Array.from({ length: 9_000 }, (_, at) => ({
+      ...samples[at % 503],
+      id: at % 7 === 0 ? at : at % 3,
+    }));
+    const rows = [...distinct, ...repeated];
+    const combiner = new Combiner(plan);
+    for (const row of rows) combiner.addRows(row);
+    const contents = combiner
+      .partials()
+      .map((partial) => new GroupTable(plan).open(partial, new KeyList(plan.keys)).content);
+    expect([...new Set(contents)]).toEqual(['groups', 'rows']);
+    const reducer = new Reducer(plan, { threads, groupsMin: 0 });
+    await reducer.collect(combiner.output('batch') as RecordBatch);
+    const some = (groups: readonly Row[]) => groups.filter(({ id }, at) => at >= 34_000 || (id as number) % 100 < 3);
+    expectRows(some(await reducer.rows()), some(groupInLoop(spec, rows)));
+  },
+);
+
+test('a huge emit is combined, even after keys that hardly repeat', () => {
+  const combiner = new Combiner(planGroups({ keys: ['id'] }));
+  combiner.addRows(Array.from({ length: 34_000 }, (_, id) => ({ id })));
+  combiner.partials();
+  combiner.clear();
+  expect(combiner.isOversized).toBe(false);
+  combiner.addRows(Array(300_000).fill({ id: 1 }));
+  expect(combiner.partials()).toHaveLength(1);
+  expect(combiner.isOversized).toBe(true);
+});
+
+test('a cleared combiner has forgotten the columns of its rows', async () => {
+  const plan = planGroups({ keys: ['word'] });
+  const combiner = new Combiner(plan);
+  combiner.addRows({ word: 'a' });
+  combiner.partials();
+  combiner.clear();
+  combiner.addRows({ wrod: 'a' });
+  const reducer = new Reducer(plan);
+  await reducer.collect(combiner.output('rows') as Row[]);
+  await expect(reducer.rows()).rejects.toThrow('no emitted row has a column "word"');
+});
+
+const ARROW_COLUMNS: readonly (readonly [DataType, fc.Arbitrary<Value>])[] = [
+  [new Float64(), float],
+  [new Float32(), fc.constantFrom(0.1, 1, -2.5)],
+  [new Int8(), small],
+  [new Uint32(), fc.constantFrom(0, 1, 2 ** 32 - 1)],
+  [new Int64(), fc.constantFrom(0n, -1n, 2n ** 31n, -(2n ** 32n) - 1n, 2n ** 53n - 1n)],
+  [new Int64(), fc.constantFrom(1n, 2n ** 53n + 1n, -(2n ** 53n) - 1n)],
+  [new Uint64(), fc.constantFrom(1n, 2n ** 64n - 1n)],
+  [new TimestampMillisecond('UTC'), small.map(BigInt)],
+];
+
+test.each(ARROW_COLUMNS)(
+  'a batch with one text key and a column of %s is grouped like its rows',
+  async (type, value) => {
+    const spec = {
+      keys: ['word'],
+      aggregates: (['count', 'min', 'first', 'last'] as const).map((fn) => ({ fn, column: 'value', as: fn })),
+    };
+    const cells = fc.array(fc.tuple(fc.oneof(text, fc.string({ maxLength: 9 })), fc.option(value, { freq: 20 })), {
+      minLength: 1,
+      maxLength: 40,
+    });
+    await fc.assert(
+      fc.asyncProperty(cells, fc.nat(9), async (pairs, cut) => {
+        const columns = [new Field('word', new Utf8(), true), new Field('value', type, true)].map((field, at) => ({
+          field,
+          data: dataOf(
+            field.type,
+            pairs.map((pair) => pair[at]),
+          ),
+        }));
+        const whole = batchOfColumns(columns);
+        const batches = [whole, whole.slice(cut % pairs.length)];
+        const [ofBatches, ofRows] = [new Reducer(planGroups(spec)), new Reducer(planGroups(spec))];
+        for (const batch of batches) await ofBatches.collect(batch);
+        await ofRows.collect(batches.flatMap(tableRows) as Row[]);
+        expectRows(await ofBatches.rows(), await ofRows.rows());
+      }),
+      { seed: SEED, numRuns: 30 },
+    );
+  },
+);
 
 test('an Arrow batch is grouped like its rows as an input, also in slices', async () => {
   const aggregates = AGGREGATES.filter(({ column }) => ['whole', 'text', undefined].includes(column));

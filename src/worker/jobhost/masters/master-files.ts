@@ -12,6 +12,7 @@ import { type RecordBatch, Schema } from 'apache-arrow';
 import { type ArrowFile, readArrowBytes, readArrowHandle, withoutIndexes } from '../../../data/arrow/arrow-file.ts';
 import { emptyBatch } from '../../../data/arrow/column-builder.ts';
 import { emittedBatches } from '../../../data/arrow/emitted-batches.ts';
+import type { BatchSource } from '../../../data/arrow/sources.ts';
 import { sameSchema } from '../../../data/arrow/table-schema.ts';
 import { groupingBehind } from '../../../jobtype/grouping.ts';
 import type { Batches, CollectedTask, Master } from '../../../jobtype/master.ts';
@@ -42,7 +43,7 @@ export async function collectOutput(
 ): Promise<boolean> {
   let hasEndedJob = false;
   const collect = async (file: ArrowFile): Promise<void> => {
-    for await (const batch of emittedBatches(file)) {
+    for await (const batch of batchesFor(master, file)) {
       hasEndedJob = batch.numRows > 0 && (await collectBatch(master, batch, task, endRefusal));
       if (hasEndedJob) return;
       progressed();
@@ -51,6 +52,11 @@ export async function collectOutput(
   if (typeof output === 'string') await withFile(output, collect, bytes);
   else await collect(await readArrowBytes(output));
   return hasEndedJob;
+}
+
+/** A Master of `groupBy` keeps no batch, and does not depend on how the rows were emitted. */
+function batchesFor({ master }: CalledMaster, file: ArrowFile): BatchSource {
+  return groupingBehind(master, 'collect') === undefined ? emittedBatches(file) : file.batches(0, file.rows, true);
 }
 
 /** Calls `state` and returns whether there is one. @throws PolarisError BLOB_TOO_LARGE, BAD_SCHEMA, BAD_DATA */

@@ -5,6 +5,7 @@
  * - The combiner holds only rows of unacknowledged points. It is written before any point is acknowledged, and dropped
  *   with a call that fails.
  * - An emit that throws has added nothing.
+ * - Only an empty combiner is passed on to the next call.
  */
 
 import type { Combiner } from '../../../../data/groups/combiner.ts';
@@ -17,12 +18,35 @@ import type { TaskState } from './task-state.ts';
 /** Returns what a task needs to combine its rows for this Master. */
 export async function combineFor(grouping: Grouping): Promise<(task: TaskState) => CombinedEmits> {
   const newCombiner = await grouping.loadCombiner();
-  return (task) => new CombinedEmits(task, newCombiner());
+  const combiners = new CombinerPool(newCombiner);
+  return (task) => new CombinedEmits(task, combiners);
+}
+
+/** Keeps one combiner between calls, since its memory takes longer to allocate than to fill. */
+class CombinerPool {
+  readonly #newCombiner: () => Combiner;
+  #spare: Combiner | null = null;
+
+  constructor(newCombiner: () => Combiner) {
+    this.#newCombiner = newCombiner;
+  }
+
+  take(): Combiner {
+    const combiner = this.#spare ?? this.#newCombiner();
+    this.#spare = null;
+    return combiner;
+  }
+
+  giveBack(combiner: Combiner): void {
+    if (!combiner.isOversized) this.#spare = combiner;
+  }
 }
 
 export class CombinedEmits {
   readonly #task: TaskState;
-  readonly #combiner: Combiner;
+  readonly #pool: CombinerPool;
+  /** Null before the first emit, and after `flush`. */
+  #combiner: Combiner | null = null;
   /** What the code emits. Null before its first row. */
   #form: 'rows' | 'batch' | null = null;
   /** The outputs load their writer with their first emit, and then write each one at once. */
@@ -30,16 +54,17 @@ export class CombinedEmits {
   /** The next emit waits for this, since the outputs have no room. */
   #room: Promise<void> | undefined;
 
-  constructor(task: TaskState, combiner: Combiner) {
+  constructor(task: TaskState, pool: CombinerPool) {
     this.#task = task;
-    this.#combiner = combiner;
+    this.#pool = pool;
   }
 
   /** Like `TaskData.emit`. */
   emit(given: unknown): Promise<void> | undefined {
+    this.#combiner ??= this.#pool.take();
     if (this.#isWriterLoaded && this.#combiner.isFull) this.write();
     const form = isPlainRows(given) ? 'rows' : 'batch';
-    if (form !== this.#form) this.#begin(given, form);
+    if (form !== this.#form) this.#begin(this.#combiner, given, form);
     else if (form === 'rows') this.#combiner.addRows(given as object);
     else this.#combiner.addBatches(batchesWithRows(given));
     if (!this.#isWriterLoaded) return this.#loadWriter();
@@ -49,12 +74,14 @@ export class CombinedEmits {
   /** Like `write`, but returns a promise if the outputs have no room. */
   flush(): Promise<void> | undefined {
     this.write();
+    if (this.#combiner !== null) this.#pool.giveBack(this.#combiner);
+    this.#combiner = null;
     return this.#takeRoom();
   }
 
   /** Writes the groups into the outputs. No emit may be pending. If it throws, the groups are still held. */
   write(): void {
-    if (this.#form === null || this.#combiner.isEmpty) return;
+    if (this.#form === null || this.#combiner === null || this.#combiner.isEmpty) return;
     const output = this.#combiner.output(this.#form);
     const rows = this.#form === 'rows' ? new PlainRows(output, this.#task.fidelity) : output;
     this.#room = this.#task.requireData().emit(rows, this.#points());
@@ -62,12 +89,12 @@ export class CombinedEmits {
   }
 
   /** Adds an emit of a new form, which only an empty one may have after the first row. */
-  #begin(given: unknown, form: 'rows' | 'batch'): void {
+  #begin(combiner: Combiner, given: unknown, form: 'rows' | 'batch'): void {
     const batches = form === 'batch' ? batchesWithRows(given) : null;
     if ((batches ?? (Array.isArray(given) ? given : [given])).length === 0) return;
     if (this.#form !== null) throw mixedWithArrow();
-    if (batches === null) this.#combiner.addRows(given as object);
-    else this.#combiner.addBatches(batches);
+    if (batches === null) combiner.addRows(given as object);
+    else combiner.addBatches(batches);
     this.#form = form;
   }
 
