@@ -20,6 +20,7 @@ import { batchesIn } from '../thread/data/plain-batches.ts';
 import { RowGroups } from '../thread/data/row-groups.ts';
 import { awaitSpoolRoom } from '../thread/data/spool-file.ts';
 import { exactResultBatches, resultBatches, stateBatches, storedBytesMin, tableBatches } from './master-rows.ts';
+import { batchesOfSimpleRows } from './simple-rows.ts';
 
 /** Called after each batch, so that the time limit starts again. */
 export type Progressed = () => void;
@@ -51,6 +52,12 @@ export interface Conversion {
  *   errors of the iteration
  */
 export async function* eachBatch(value: unknown, conversion: Conversion = {}): AsyncGenerator<RecordBatch> {
+  const { use = 'result', isPlain, isExact } = conversion;
+  const simple = use === 'result' ? batchesOfSimpleRows(value, conversion.progressed) : null;
+  if (simple !== null) {
+    for (const batch of simple) yield* cutBatch(batch);
+    return;
+  }
   const isSequence = isMany(value);
   const rows = new GatheredRows(isSequence ? conversion : { ...conversion, spillPath: undefined });
   let shape = new TableShape();
@@ -70,7 +77,6 @@ export async function* eachBatch(value: unknown, conversion: Conversion = {}): A
         throw new PolarisError('BAD_SCHEMA', 'it returned both plain rows and Arrow batches');
     }
     if (empty !== null && shape.schema === null && rows.isEmpty) yield empty;
-    const { use = 'result', isPlain, isExact } = conversion;
     yield* (use === 'result' && isPlain && isExact ? exactResultBatches : CONVERSIONS[use])(() => rows.read());
   } finally {
     rows.discard();
