@@ -122,6 +122,15 @@ export class UniformRows {
     return true;
   }
 
+  /** Makes room for this many rows in all. */
+  reserve(capacity: number): void {
+    if (capacity <= this.#sizes.length) return;
+    const sizes = new Uint32Array(capacity);
+    sizes.set(this.#sizes);
+    this.#sizes = sizes;
+    for (const column of this.#columns) column.reserve(capacity);
+  }
+
   dropLast(rowCount: number): void {
     for (let dropped = 0; dropped < rowCount; dropped++) this.#bytes -= this.#sizes[--this.#count]!;
   }
@@ -158,11 +167,8 @@ export class UniformRows {
   /** Makes room for one more row, and returns its index. */
   #nextIndex(): number {
     const index = this.#count;
-    if (index < this.#sizes.length) return index;
-    const sizes = new Uint32Array(Math.max(FIRST_CAPACITY, (index < BATCH_ROWS ? SMALL_GROWTH : 2) * index));
-    sizes.set(this.#sizes);
-    this.#sizes = sizes;
-    for (const column of this.#columns) column.reserve(sizes.length);
+    if (index === this.#sizes.length)
+      this.reserve(Math.max(FIRST_CAPACITY, (index < BATCH_ROWS ? SMALL_GROWTH : 2) * index));
     return index;
   }
 

@@ -9,18 +9,26 @@ import { inspect } from 'node:util';
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../../base/errors.ts';
 import { BATCH_ROWS, BLOB_BYTES_MAX, MASTER_STATE_BYTES_MAX } from '../../../base/limits.ts';
+import { KIB, MIB } from '../../../base/units.ts';
 import { cutBatch, sliceRows } from '../../../data/arrow/batch-cutter.ts';
 import { emptyBatch } from '../../../data/arrow/column-builder.ts';
 import { nullableIn, plainBatch } from '../../../data/arrow/plain-columns.ts';
 import { plainSchema } from '../../../data/arrow/table-schema.ts';
 import { reshaped, TableShape } from '../../../data/arrow/table-shape.ts';
-import { type FlatRows, isPlainRows, PlainRows, type Rows } from '../../../data/rows/plain-rows.ts';
+import { type FlatRows, isPlainRows, isRow, PlainRows, type Rows } from '../../../data/rows/plain-rows.ts';
+import { UniformRows } from '../../../data/rows/uniform-rows.ts';
 import { BROADCAST_BYTES_MAX } from '../../../state/model/broadcast-tables.ts';
 import { batchesIn } from '../thread/data/plain-batches.ts';
 import { RowGroups } from '../thread/data/row-groups.ts';
 import { awaitSpoolRoom } from '../thread/data/spool-file.ts';
-import { exactResultBatches, resultBatches, stateBatches, storedBytesMin, tableBatches } from './master-rows.ts';
-import { batchesOfSimpleRows } from './simple-rows.ts';
+import {
+  exactResultBatches,
+  ordinaryBatches,
+  resultBatches,
+  stateBatches,
+  storedBytesMin,
+  tableBatches,
+} from './master-rows.ts';
 
 /** Called after each batch, so that the time limit starts again. */
 export type Progressed = () => void;
@@ -31,6 +39,9 @@ export const BYTES_MAX = { state: MASTER_STATE_BYTES_MAX, result: BLOB_BYTES_MAX
 
 /** An array is copied in slices of this many rows, since each copy is copied again into a group. */
 const SLICE_ROWS = 64;
+/** Rows may share their strings, which only columns copy. These bound the copies, per row on average and in all. */
+const UNIFORM_ROW_BYTES_MAX = KIB;
+const UNIFORM_BYTES_MAX = 512 * MIB;
 
 export interface Conversion {
   readonly use?: keyof typeof CONVERSIONS;
@@ -53,11 +64,8 @@ export interface Conversion {
  */
 export async function* eachBatch(value: unknown, conversion: Conversion = {}): AsyncGenerator<RecordBatch> {
   const { use = 'result', isPlain, isExact } = conversion;
-  const simple = use === 'result' ? batchesOfSimpleRows(value, conversion.progressed) : null;
-  if (simple !== null) {
-    for (const batch of simple) yield* cutBatch(batch);
-    return;
-  }
+  const uniform = use === 'result' ? uniformRowsOf(value, isPlain) : null;
+  if (uniform !== null) return yield* ordinaryBatches(uniform.batches());
   const isSequence = isMany(value);
   const rows = new GatheredRows(isSequence ? conversion : { ...conversion, spillPath: undefined });
   let shape = new TableShape();
@@ -81,6 +89,31 @@ export async function* eachBatch(value: unknown, conversion: Conversion = {}): A
   } finally {
     rows.discard();
   }
+}
+
+/** Copies a long array straight into columns. Null for any other value, and if its rows are not uniform. */
+export function uniformRowsOf(value: unknown, isPlain = false): UniformRows | null {
+  if (!Array.isArray(value) || value.length < BATCH_ROWS || !isPlainRows(value[0]) || !isRow(value[0])) return null;
+  const first = new PlainRows(value[0], isPlain ? 'result' : 'columns');
+  const rows = new UniformRows(first.keys[0]!);
+  const bytesMax = Math.min(UNIFORM_BYTES_MAX, value.length * UNIFORM_ROW_BYTES_MAX);
+  if (value.length * first.bytes > bytesMax || !rows.addRows(first)) return null;
+  rows.reserve(value.length);
+  for (let at = 1; at < value.length; at += SLICE_ROWS) {
+    const slice = value.slice(at, at + SLICE_ROWS);
+    if (!areFlat(slice, first.keys[0]!) || rows.addGiven(slice, false, bytesMax - rows.bytes) === null) return null;
+  }
+  return rows;
+}
+
+/** Sorted rows are scattered in memory. These short loops let the processor fetch them at once, ahead of their copy. */
+function areFlat(rows: readonly Record<string, unknown>[], keys: readonly string[]): boolean {
+  for (const row of rows) if (typeof row !== 'object' || row === null) return false;
+  for (const row of rows) {
+    let at = 0;
+    for (const key in row) if (key !== keys[at++] || typeof row[key] === 'function') return false;
+  }
+  return true;
 }
 
 export function checkSize(bytes: number, bytesMax: number): void {

@@ -33,7 +33,8 @@ export function exactResultBatches(rows: ReadRows): Generator<RecordBatch> {
   return ordinaryBatches(exactBatches(rows));
 }
 
-function* ordinaryBatches(batches: Iterable<RecordBatch>): Generator<RecordBatch> {
+/** Gives batches of emitted rows the columns of a result. */
+export function* ordinaryBatches(batches: Iterable<RecordBatch>): Generator<RecordBatch> {
   let schema: Schema | undefined;
   for (const batch of checkedBatches(batches)) {
     schema ??= withExactColumnOf(asOrdinary(batch.schema), batch.schema);

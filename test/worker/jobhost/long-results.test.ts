@@ -5,8 +5,7 @@ import { expect, test } from 'vitest';
 import { BATCH_ROWS } from '../../../src/base/limits.ts';
 import { arrayOf } from '../../../src/client/whole-reads.ts';
 import { allTableRows } from '../../../src/data/rows/original-rows.ts';
-import { eachBatch } from '../../../src/worker/jobhost/masters/master-batches.ts';
-import { batchesOfSimpleRows } from '../../../src/worker/jobhost/masters/simple-rows.ts';
+import { eachBatch, uniformRowsOf } from '../../../src/worker/jobhost/masters/master-batches.ts';
 
 const TEXTS = ['', 'a', 'é', '😀', '\ufffd', '\ufeffa', null, 'x'.repeat(41), '1'];
 const COUNT = BATCH_ROWS + 300;
@@ -18,6 +17,7 @@ function rowAt(at: number): Record<string, unknown> {
     fraction: at + 0.5,
     number: at === COUNT - 1 ? -0 : at,
     none: null,
+    isOdd: at % 2 === 1,
     lateText: at < BATCH_ROWS + 256 ? null : 'late',
     earlyText: at === 3 ? 'early' : null,
     emptyText: at === 3 ? '' : null,
@@ -38,9 +38,9 @@ async function tableOf(result: unknown, isPlain: boolean): Promise<object> {
   };
 }
 
-test.each([true, false])('simple rows give the table of the usual way (plain values: %s)', async (isPlain) => {
+test.each([true, false])('uniform rows give the table of the usual way (plain values: %s)', async (isPlain) => {
   const rows = Array.from({ length: COUNT }, (_, at) => rowAt(at));
-  expect(batchesOfSimpleRows(rows)).not.toBeNull();
+  expect(uniformRowsOf(rows)).not.toBeNull();
   // A sequence of arrays takes the usual way.
   expect(await tableOf(rows, isPlain)).toStrictEqual(await tableOf([rows].values(), isPlain));
 });
@@ -59,21 +59,21 @@ test.each(
     'text among numbers': { ...rowAt(1), whole: '1' },
     'a number among texts': { ...rowAt(1), text: 1 },
     'half a surrogate pair': { ...rowAt(1), text: '\ud800' },
-    'a long text': { ...rowAt(1), text: 'x'.repeat(5_000) },
+    'a long text': { ...rowAt(1), text: 'x'.repeat(70_000) },
     'no prototype': Object.setPrototypeOf(rowAt(1), null),
     'a hidden toJSON': Object.defineProperty(rowAt(1), 'toJSON', { value: () => ({}) }),
     'no object': null,
   }),
 )('one row with %s leaves all to the usual way', (_, odd) => {
-  expect(
-    batchesOfSimpleRows(Array.from({ length: COUNT }, (_, at) => (at === COUNT - 2 ? odd : rowAt(at)))),
-  ).toBeNull();
+  expect(uniformRowsOf(Array.from({ length: COUNT }, (_, at) => (at === COUNT - 2 ? odd : rowAt(at))))).toBeNull();
 });
 
 test('rows that share a long string are not copied', () => {
-  expect(batchesOfSimpleRows(Array(COUNT).fill({ text: 'x'.repeat(1_000) }))).toBeNull();
+  expect(uniformRowsOf(Array(COUNT).fill({ text: 'x'.repeat(2_000) }))).toBeNull();
 });
 
-test('a reserved name leaves all to the usual way', () => {
-  expect(batchesOfSimpleRows(Array(COUNT).fill({ 'polaris.cleared': 'a' }))).toBeNull();
+test('a reserved name is treated as on the usual way', async () => {
+  const rows = Array(COUNT).fill({ 'polaris.cleared': 'a', 'polaris.exact': 'b' });
+  const outcomeOf = (result: unknown) => tableOf(result, true).catch(String);
+  expect(await outcomeOf(rows)).toStrictEqual(await outcomeOf([rows].values()));
 });
