@@ -10,7 +10,7 @@
  * Invariant: reading any value of a column stays inside the column's buffers.
  */
 import { isAscii, isUtf8 } from 'node:buffer';
-import { type Data, type DataType, type FixedSizeBinary, type FixedSizeList, RecordBatch, Struct } from 'apache-arrow';
+import type { Data, DataType, FixedSizeBinary, FixedSizeList, RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { WHOLE_BATCH_BYTES_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
@@ -19,7 +19,7 @@ import type { WireColumn, WireSchema } from './arrow-schema.ts';
 import { type BatchParts, type ColumnNode, MessageParts, rowsOf } from './batch-parts.ts';
 import { type LargeBody, sliceParts } from './batch-slicer.ts';
 import { isBitSet } from './bits.ts';
-import { makeColumn } from './column-builder.ts';
+import { batchOf, makeColumn } from './column-builder.ts';
 import { bitsOf, isLarge, kindOf, nameText } from './column-type.ts';
 import { type Budget, batchBudget, gather, gatherBytes, spend, VIEW_BYTES, viewReader } from './plain-columns.ts';
 import { UUID_BYTES, UUID_CHARACTERS, uuidText } from './uuid.ts';
@@ -72,8 +72,7 @@ export class BatchReader {
       if (field.nullable || children[at]!.nullCount === 0) return;
       throw message.header.buffer.error(`column ${nameText(field.name)} is declared not null but contains nulls`);
     });
-    const struct = makeColumn({ type: new Struct(schema.fields), length: columns.rows, nullCount: 0, children });
-    return new RecordBatch(schema, struct as Data<Struct>);
+    return batchOf(schema, children, columns.rows);
   }
 
   /** Replaces the dictionary with this id or, for a delta, appends to it. */

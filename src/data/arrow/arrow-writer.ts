@@ -16,6 +16,7 @@ import { assert } from '../../base/assert.ts';
 import { ORIGINS_KEY } from '../../base/tables/row-origins.ts';
 import { KIB } from '../../base/units.ts';
 import { encodeFilled, FILLED_KEY, filledCounts } from './filled-counts.ts';
+import { type FlatMessage, flatMessage } from './flat-message.ts';
 import { INFERRED_KEY } from './table-schema.ts';
 import { encodeValued, VALUED_KEY, valuedIn } from './valued-columns.ts';
 
@@ -63,6 +64,12 @@ class IndexedFileWriter extends RecordBatchFileWriter {
     this.rowCounts.push(batch.numRows);
     if (metadata.has(INFERRED_KEY))
       this.filled = filledCounts(batch).map((count, at) => count + (this.filled[at] ?? 0));
+  }
+
+  /** Lists a message in the footer, which the caller writes itself. */
+  addBlock({ metadataBytes, bodyBytes }: FlatMessage): void {
+    this._recordBatchBlocks.push({ offset: this._position, metaDataLength: metadataBytes, bodyLength: bodyBytes });
+    this._position += metadataBytes + bodyBytes;
   }
 
   position(): EncoderPosition {
@@ -116,7 +123,13 @@ export class ArrowEncoder {
 
   /** The batch must have the columns of the schema. Metadata and names of list elements may differ. */
   batch(batch: RecordBatch): Uint8Array[] {
-    if (this.#writer instanceof IndexedFileWriter) this.#writer.count(batch, this.#schema);
+    const file = this.#writer instanceof IndexedFileWriter ? this.#writer : null;
+    file?.count(batch, this.#schema);
+    const flat = flatMessage(batch);
+    if (flat !== null) {
+      file?.addBlock(flat);
+      return [...this.#chunks.take(), ...flat.chunks];
+    }
     // For a different schema object apache-arrow would end this stream and begin another.
     this.#writer.write(batch.schema === this.#schema ? batch : new RecordBatch(this.#schema, batch.data));
     return this.#chunks.take();

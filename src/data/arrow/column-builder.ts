@@ -8,7 +8,7 @@
 
 import { constants } from 'node:buffer';
 import {
-  type Data,
+  Data,
   type DataType,
   type Field,
   type FixedSizeBinary,
@@ -38,20 +38,44 @@ interface Parts {
   readonly children?: Data[];
 }
 
+const NO_BITMAP = new Uint8Array(0);
+
+/** apache-arrow ignores the bitmap if the null count is 0, and counts the nulls if it is -1. */
 export function makeColumn(parts: Parts): Data {
-  // apache-arrow ignores the bitmap if the null count is 0, and counts the nulls if it is -1.
-  return (makeData as unknown as (parts: Parts) => Data)(parts);
+  const { type, length, nullCount, nullBitmap = NO_BITMAP, data, valueOffsets, children } = parts;
+  // `makeData` converts arrays of other classes. Its visitor is slow, and the usual columns do not need it.
+  return nullBitmap.constructor === Uint8Array && hasFinalArrays(parts)
+    ? new Data(type, 0, length, nullCount, [valueOffsets as Int32Array, data, nullBitmap, undefined], children)
+    : (makeData as unknown as (parts: Parts) => Data)(parts);
 }
 
-/** A batch of these columns, which must have equal lengths. */
+function hasFinalArrays({ type, data, valueOffsets, children }: Parts): boolean {
+  switch (kindOf(type)) {
+    case 'int':
+    case 'float':
+      return data?.constructor === type.ArrayType && valueOffsets === undefined && children === undefined;
+    case 'utf8':
+      return data?.constructor === Uint8Array && valueOffsets?.constructor === type.OffsetArrayType;
+    case 'struct':
+      return data === undefined && valueOffsets === undefined;
+    default:
+      return false;
+  }
+}
+
+/**
+ * A batch of these columns, which must have equal lengths. It has this very schema, so what is computed for a schema
+ * holds for all its batches. The constructor of RecordBatch would make a deep copy, in time that is quadratic in the
+ * number of columns.
+ */
 export function batchOf(schema: Schema, columns: Data[], length = columns[0]?.length ?? 0): RecordBatch {
   assert(columns.length === schema.fields.length, 'a batch has the columns of its schema');
   assert(
     columns.every((column) => column.length === length),
     'the columns of a batch have equal lengths',
   );
-  const struct = makeColumn({ type: new Struct(schema.fields), length, nullCount: 0, children: columns });
-  return new RecordBatch(schema, struct as Data<Struct>);
+  const struct = makeColumn({ type: new Struct(schema.fields), length, nullCount: 0, children: [...columns] });
+  return Object.assign(Object.create(RecordBatch.prototype), { schema, data: struct, _metadata: new Map() });
 }
 
 export interface Column {

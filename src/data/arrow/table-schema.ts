@@ -74,10 +74,17 @@ export function nullableSchema({ fields }: Schema): Schema {
   return new Schema(fields.map(({ name, type }) => new Field(name, type, true)));
 }
 
+/** The batches of a table mostly share one schema. */
+const plainSchemas = new WeakMap<Schema, Schema>();
+
 /** The schema with plain types. @throws PolarisError BAD_SCHEMA with the first unsupported column. */
 export function plainSchema(schema: Schema): Schema {
+  const known = plainSchemas.get(schema);
+  if (known !== undefined) return known;
   checkSchema(schema);
-  return new Schema(schema.fields.map(plainField), schema.metadata);
+  const plain = new Schema(schema.fields.map(plainField), schema.metadata);
+  plainSchemas.set(schema, plain);
+  return plain;
 }
 
 export function checkSchema(schema: Schema): void {
