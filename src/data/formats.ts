@@ -33,8 +33,8 @@ export interface FormatOptions extends XlsxOptions {
   readonly expected?: JsonShapes | undefined;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
   readonly charset?: string | null;
-  /** The caller needs a batch only until it requests the next one. */
-  readonly lends?: boolean;
+  /** Called with pieces of the source whose memory is no longer needed. Only the reader of CSV knows that. */
+  readonly onUsed?: ((piece: Uint8Array) => void) | undefined;
 }
 
 export interface Format {
@@ -51,8 +51,8 @@ export interface Format {
   readonly infer?: (source: ByteSource, options: FormatOptions) => Promise<(source: ByteSource) => BatchSource>;
   /** Null for a format that can only be read. */
   readonly write: ((batches: BatchSource) => ByteSource) | null;
-  /** For text: writes further rows, whose bytes continue those of `write`. */
-  readonly writeMore?: (batches: BatchSource) => ByteSource;
+  /** For text: writes some of the rows, whose bytes continue those of the section before. It may lend its chunks. */
+  readonly writeSection?: (batches: BatchSource, isFirst: boolean) => ByteSource;
 }
 
 const ARROW: Format = {
@@ -72,7 +72,7 @@ const CSV: Format = {
     return (again) => readCsv(again, options.types, kinds, options.onChanged, options);
   },
   write: writeCsv,
-  writeMore: (batches) => writeCsv(batches, {}, false),
+  writeSection: (batches, isFirst) => writeCsv(batches, {}, isFirst, true),
 };
 
 export const FORMATS: readonly Format[] = [
@@ -89,7 +89,7 @@ export const FORMATS: readonly Format[] = [
     ...CSV,
     mediaTypes: [TSV_TYPE],
     write: (batches) => writeCsv(batches, { separator: '\t' }),
-    writeMore: (batches) => writeCsv(batches, { separator: '\t' }, false),
+    writeSection: (batches, isFirst) => writeCsv(batches, { separator: '\t' }, isFirst, true),
   },
   {
     name: 'jsonl',
@@ -101,7 +101,7 @@ export const FORMATS: readonly Format[] = [
       return (again) => readJsonLines(again, options.types, shapes, options, withKeyLists);
     },
     write: writeJsonLines,
-    writeMore: writeJsonLines,
+    writeSection: (batches) => writeJsonLines(batches),
   },
   {
     name: 'parquet',

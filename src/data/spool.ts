@@ -43,6 +43,15 @@ export async function spool(source: ByteSource, path: string, bytesMax: number):
   }
 }
 
+/** Pieces are held while a write is in progress, so that the reader need not wait for it. */
+const HELD_BYTES_MAX = 4 * WRITE_BYTES;
+
+interface CopyOptions {
+  readonly stopsAtLimit?: boolean;
+  /** Called with each piece that is written, once the reader has requested a later one. */
+  readonly onUsed?: ((piece: Uint8Array) => void) | undefined;
+}
+
 /**
  * A source that is copied to a spool file while it is read, so that it can be read again. A source above the limit is
  * not kept, unless it `stopsAtLimit`: its first read then throws there, and it can be read one more time.
@@ -53,23 +62,26 @@ export class CopiedSource implements AsyncDisposable {
   readonly #path: string;
   readonly #bytesMax: number;
   readonly #stopsAtLimit: boolean;
+  readonly #onUsed: CopyOptions['onUsed'];
   #bytes = 0;
   #isKept = true;
   /** Pieces that are not written yet. A write of its own for each packet would take longer than reading CSV. */
   #held: Uint8Array[] = [];
   #heldBytes = 0;
   #writing: Promise<void> = Promise.resolve();
+  #isWriting = false;
 
-  private constructor(source: ByteSource, file: FileHandle, path: string, bytesMax: number, stopsAtLimit: boolean) {
+  private constructor(source: ByteSource, file: FileHandle, path: string, bytesMax: number, options: CopyOptions) {
     this.#pieces = source[Symbol.asyncIterator]();
     this.#file = file;
     this.#path = path;
     this.#bytesMax = bytesMax;
-    this.#stopsAtLimit = stopsAtLimit;
+    this.#stopsAtLimit = options.stopsAtLimit ?? false;
+    this.#onUsed = options.onUsed;
   }
 
-  static async open(source: ByteSource, path: string, bytesMax: number, stopsAtLimit = false): Promise<CopiedSource> {
-    return new CopiedSource(source, await open(path, 'wx+', 0o600), path, bytesMax, stopsAtLimit);
+  static async open(source: ByteSource, path: string, bytesMax: number, options: CopyOptions = {}) {
+    return new CopiedSource(source, await open(path, 'wx+', 0o600), path, bytesMax, options);
   }
 
   get isStopped(): boolean {
@@ -103,19 +115,20 @@ export class CopiedSource implements AsyncDisposable {
   }
 
   async #next(): Promise<Uint8Array | null> {
+    const bytesMax = this.#isWriting ? HELD_BYTES_MAX : WRITE_BYTES;
+    if (this.#heldBytes >= bytesMax || this.#held.length === WRITE_PIECES) await this.#write();
     const { done, value } = await this.#pieces.next();
     if (done === true) return null;
     this.#bytes += value.byteLength;
     if (this.#isKept && !this.#stopsAtLimit && this.#bytes > this.#bytesMax) {
       this.#isKept = false;
-      this.#held = [];
+      [this.#held, this.#heldBytes] = [[], 0];
       await this.#writing;
       await this.#file.truncate();
     }
     if (!this.#isKept) return value;
     this.#held.push(value);
     this.#heldBytes += value.byteLength;
-    if (this.#heldBytes >= WRITE_BYTES || this.#held.length === WRITE_PIECES) await this.#write();
     return value;
   }
 
@@ -124,7 +137,14 @@ export class CopiedSource implements AsyncDisposable {
     const pieces = this.#held;
     [this.#held, this.#heldBytes] = [[], 0];
     await this.#writing;
-    this.#writing = withRoom(this.#path, sizeOf(pieces), () => writePieces(this.#file, pieces));
+    this.#isWriting = true;
+    this.#writing = withRoom(this.#path, sizeOf(pieces), () => writePieces(this.#file, pieces))
+      .then(() => {
+        for (const piece of pieces) this.#onUsed?.(piece);
+      })
+      .finally(() => {
+        this.#isWriting = false;
+      });
     // A failure surfaces when the promise is awaited before the next write.
     this.#writing.catch(() => {});
   }

@@ -37,7 +37,9 @@ export async function storeTable<T>(
     return store(options.marksValues === false ? eachWithoutExact(batches) : batches);
   }
   const stopsAtLimit = format.name === 'jsonl' && options.marksValues === true;
-  await using copy = await CopiedSource.open(source, options.spoolPath, rereadBytesMax, stopsAtLimit);
+  // The reader of JSON keeps views of its pieces.
+  const onUsed = format.name === 'csv' ? options.onUsed : undefined;
+  await using copy = await CopiedSource.open(source, options.spoolPath, rereadBytesMax, { stopsAtLimit, onUsed });
   let late: LateTypeError | null = null;
   async function* first(): BatchSource {
     try {

@@ -160,7 +160,7 @@ test('further tables take turns in the threads, and one that is given up ends no
   expect(orders).toHaveBeenCalledTimes(CONVERSION_THREADS_MAX + 2);
   expect(new Set(orders.mock.contexts).size).toBe(CONVERSION_THREADS_MAX);
   const table = await bytesOf(writeArrowStream(readJsonLines(sourceOf(Buffer.from('{"id":1}')))));
-  for (const thread of waiting) thread.feed(sourceOf(table));
+  for (const thread of waiting) thread.feedBody(sourceOf(table));
   for (const thread of waiting) {
     expect([await thread.receive(), await thread.receive()]).toMatchObject([{ kind: 'piece' }, { kind: 'written' }]);
   }

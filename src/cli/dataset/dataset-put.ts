@@ -5,7 +5,7 @@
 
 import { withoutNulls } from '../../base/collections/without-nulls.ts';
 import type { IfVersion, PutOptions } from '../../client/datasets.ts';
-import type { DataSource } from '../../client/transport/upload.ts';
+import { type DataSource, withExpectedSize } from '../../client/transport/upload.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import { countOf, countText } from '../../protocol/api/point-names.ts';
 import {
@@ -26,7 +26,7 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import { contentTypeOf, FORMAT_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
-import { openSource, unreadable } from '../terminal/file-source.ts';
+import { lentPieces, openSource, unreadable } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
@@ -111,7 +111,9 @@ function oneFile(io: CliIo, args: CliArguments, file: string): Upload {
       ? []
       : [`A single file gets no column from its path, so ${names} is not stored; ${advice}.`];
   };
-  return { ...openSource(io, file), options, files: 1, warnings };
+  const { source, bytes } = openSource(io, file);
+  const lent = bytes === null ? source : withExpectedSize(() => lentPieces(file), bytes);
+  return { source: lent, bytes, options, files: 1, warnings };
 }
 
 async function manyFiles(args: CliArguments, given: readonly string[]): Promise<Upload> {

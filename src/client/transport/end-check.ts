@@ -9,6 +9,7 @@ import { END_MARK } from '../../protocol/api/end-mark.ts';
 import { MEDIA_TYPES, TSV_TYPE } from '../../protocol/api/media-types.ts';
 
 const LINE_FEED = 0x0a;
+const QUOTE = 0x22;
 
 /** The last bytes of complete files, as Latin-1. */
 const END_MARKS: { readonly [mediaType: string]: string } = {
@@ -44,7 +45,7 @@ export class EndCheck {
       this.#tail = Buffer.concat([this.#tail, bytes.subarray(-MARK_BYTES_MAX)]).subarray(-MARK_BYTES_MAX);
     }
     if (!this.#isText) return;
-    this.#countLines(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'));
+    this.#countLines(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
     if (bytes.length > 0) this.#isInLine = this.#isQuoted || bytes.at(-1) !== LINE_FEED;
   }
 
@@ -61,12 +62,17 @@ export class EndCheck {
     return this.#isInLine ? 'its last line is incomplete' : null;
   }
 
+  #countLines(bytes: Buffer): void {
+    if (this.#isCsv && bytes.includes(QUOTE)) this.#countUnquoted(bytes.toString('latin1'));
+    else if (!this.#isQuoted) this.#lines += lineFeedsIn(new DataView(bytes.buffer, bytes.byteOffset, bytes.length));
+  }
+
   /** Searching a string is several times faster than a loop over the bytes, and needs no time to warm up. */
-  #countLines(text: string): void {
+  #countUnquoted(text: string): void {
     let lineFeed = text.indexOf('\n');
     for (let at = 0; at < text.length; ) {
-      // Only cells of CSV contain line ends. A doubled quote inside a cell closes and opens it again.
-      const quote = this.#isCsv ? text.indexOf('"', at) : -1;
+      // A doubled quote inside a cell closes and opens it again.
+      const quote = text.indexOf('"', at);
       const end = quote < 0 ? text.length : quote;
       for (; lineFeed >= 0 && lineFeed < end; lineFeed = text.indexOf('\n', lineFeed + 1)) {
         if (!this.#isQuoted) this.#lines++;
@@ -75,6 +81,21 @@ export class EndCheck {
       at = end + 1;
     }
   }
+}
+
+/** Counts in words, without a branch per line. */
+function lineFeedsIn(view: DataView): number {
+  const length = view.byteLength | 0;
+  let count = 0;
+  let at = 0;
+  for (; at + 4 <= length; at += 4) {
+    const word = view.getInt32(at, true) ^ 0x0a0a0a0a;
+    const zeros = ~(((word & 0x7f7f7f7f) + 0x7f7f7f7f) | word) & 0x80808080;
+    // The product sums the four marks in its highest byte.
+    count = (count + (Math.imul(zeros >>> 7, 0x01010101) >>> 24)) | 0;
+  }
+  for (; at < length; at++) if (view.getUint8(at) === LINE_FEED) count++;
+  return count;
 }
 
 /** Removes END_MARK from a response to which the node appends it. */

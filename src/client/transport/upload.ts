@@ -1,17 +1,21 @@
 /**
  * Uploads a body, again for each retry if its source allows it. A chunk is read from the source only when the socket
- * can take it, so at most one is in memory. The wait for the node starts again whenever it reports progress.
+ * has taken the last one, so the source may lend its chunks. The wait for the node starts again whenever it reports progress.
  */
 
 import type { RequestOptions } from 'node:http';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import { PolarisError } from '../../base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import { whenConnected } from '../../base/tls/connected.ts';
 import { endWithPeer } from '../../base/tls/silent-peer.ts';
 import { KIB } from '../../base/units.ts';
-import { COPY_BYTES_PER_MS, PROGRESS_HEADERS, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
+import { sendChunks } from '../../data/send-chunks.ts';
+import {
+  BODY_BYTES_HEADER,
+  COPY_BYTES_PER_MS,
+  PROGRESS_HEADERS,
+  READ_ROWS_HEADER,
+} from '../../protocol/api/upload-progress.ts';
 import { noAnswer, type Tried } from './answers.ts';
 import type { Endpoint } from './endpoint.ts';
 import { type Answer, answerOf, ask, jsonIn, openRequest } from './exchange.ts';
@@ -24,6 +28,15 @@ const CLIENT_STORE_BYTES_PER_MS = (128 * KIB) / 1_000;
 
 /** Bytes, a function that returns a new stream for each attempt, or a stream, which can be sent only once. */
 export type DataSource = Uint8Array | (() => AsyncIterable<Uint8Array>) | AsyncIterable<Uint8Array>;
+
+/** The sizes of sources that are no bytes. A node chooses by them which thread converts a table. */
+const expectedSizes = new WeakMap<DataSource, number>();
+
+/** Notes how many bytes a source probably has, and returns it. */
+export function withExpectedSize<T extends DataSource>(source: T, bytes: number): T {
+  expectedSizes.set(source, bytes);
+  return source;
+}
 
 export interface UploadOptions {
   /** PUT by default. */
@@ -58,9 +71,14 @@ export class Upload {
     const sourceErrors: unknown[] = [];
     try {
       stall.await(tryMs);
+      const bytes = this.#source instanceof Uint8Array ? this.#source.length : expectedSizes.get(this.#source);
       const options = {
         method,
-        headers: { ...headers, ...PROGRESS_HEADERS },
+        headers: {
+          ...headers,
+          ...PROGRESS_HEADERS,
+          ...(bytes !== undefined && { [BODY_BYTES_HEADER]: String(bytes) }),
+        },
         signal: stall.signal,
       };
       const answer = await request(node, path, options, this.#chunks(node, stall, tryMs, sourceErrors), (rows) => {
@@ -166,7 +184,7 @@ function request(
       const read = answerOf(response).then(resolve, reject);
       if (!outgoing.writableFinished) void read.then(() => outgoing.destroy());
     });
-    const begin = (): void => void pipeline(Readable.from(body, { objectMode: false }), outgoing).catch(fail);
+    const begin = (): void => void sendChunks(outgoing, body).catch(fail);
     // Start reading only once connected, so that a failed connection leaves a one-shot source intact.
     outgoing.once('socket', (socket) => whenConnected(socket, begin));
   });

@@ -3,6 +3,7 @@
  *
  * Only PolarisErrors are reported. Any other error ends the thread, which fails the requests of all its tasks.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
@@ -13,7 +14,7 @@ import { formatOf } from '../formats.ts';
 import { takingTurns } from '../taking-turns.ts';
 import { Link } from './link.ts';
 import type { FromThread, Order, Piece, ReadTask, Task, ToThread } from './messages.ts';
-import { convertAppend, convertUpload } from './read-body.ts';
+import { convertAppend, convertUpload, type OnWork } from './read-body.ts';
 import { serveSections } from './section-writer.ts';
 
 /** The time between two reports of progress. A client is notified less often. */
@@ -66,10 +67,14 @@ async function read(link: NodeLink, task: ReadTask): Promise<Exclude<FromThread,
     return { kind: 'read', table: await convertAppend(task.upload, piecesOf(link), storeRows, () => {}) };
   }
   let reportedAt = Number.NEGATIVE_INFINITY;
-  const table = await convertUpload(task.upload, piecesOf(link), store, (_, rows) => {
+  const onWork: OnWork = (_, rows) => {
     if (performance.now() - reportedAt < PROGRESS_MS) return;
     reportedAt = performance.now();
     link.post({ kind: 'progress', rows });
+  };
+  const table = await convertUpload(task.upload, piecesOf(link), store, onWork, (piece) => {
+    // The pieces of a compressed body are not those that its reader gets.
+    if (received.has(piece)) link.giveBack(piece);
   });
   return { kind: 'read', table };
 }
@@ -82,11 +87,22 @@ async function write(link: NodeLink, mediaType: string): Promise<Exclude<FromThr
   return { kind: 'written' };
 }
 
+const received = new WeakSet<Uint8Array>();
+
 /** Yields the received pieces as Buffers, which are faster to search than plain Uint8Arrays. */
 async function* piecesOf(link: NodeLink): ByteSource {
-  for (let message = await link.receive(); message.kind === 'piece'; message = await link.receive())
-    yield Buffer.from(message.piece.buffer);
+  for (let message = await link.receive(); message.kind === 'piece'; message = await link.receive()) {
+    const piece = Buffer.from(message.piece.buffer, 0, message.piece.length);
+    received.add(piece);
+    yield piece;
+    // The write of a spool file advances only in a turn of the event loop.
+    await nextTurn();
+  }
 }
+
+// The first transfer of a buffer makes V8 discard all optimized code that reads typed arrays, so it happens before any.
+const unused = new ArrayBuffer(1);
+structuredClone(unused, { transfer: [unused] });
 
 // The error is thrown outside the promise, since a flag of Node.js may turn unhandled rejections into warnings.
 must(parentPort, 'this is a thread').on('message', (order: Order) =>

@@ -12,6 +12,9 @@
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { errorCodeOf, errorText, PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/system/package.ts';
+import { MIB } from '../../base/units.ts';
+import type { ByteSource } from '../arrow/sources.ts';
+import { LAYOUT_SAMPLE_BYTES } from '../text/csv-dialect.ts';
 import { Link } from './link.ts';
 import type { FromThread, Order, Piece, Task, ToThread } from './messages.ts';
 
@@ -21,6 +24,11 @@ export const CONVERSION_THREADS_MAX = 4;
 const CONVERSION_HEAP_MB_MAX = 2_048;
 /** How long an idle thread is kept. Reusing it saves the start-up and V8's compilation of the readers. */
 const IDLE_MS = 2_000;
+
+/** A body of this size makes a large conversion, since its table is about as large again. */
+export const LARGE_BODY_BYTES = 8 * MIB;
+/** A reader detects the layout in its first pieces, so the thread gets those that the main thread would. */
+const UNJOINED_BYTES = 2 * LAYOUT_SAMPLE_BYTES;
 
 /** The threads that wait for a task, each with the timer that ends it. */
 const idle = new Map<Worker, NodeJS.Timeout>();
@@ -44,17 +52,22 @@ export class ConversionThread {
     busy.set(this.#worker, (busy.get(this.#worker) ?? 0) + 1);
   }
 
-  /**
-   * Sends the input of the task as fast as the thread takes it. An error of the source fails the task.
-   *
-   * @param source yields each piece whole or in parts
-   */
-  feed(source: AsyncIterable<Uint8Array | readonly Uint8Array[]>): void {
-    const sendAll = async (): Promise<void> => {
-      for await (const piece of source) await this.#link.send(piece instanceof Uint8Array ? [piece] : piece);
-      this.#link.post({ kind: 'end' });
-    };
-    this.#feeding = sendAll().catch((thrown: unknown) => this.fail(thrown));
+  /** Sends each piece, given in parts, as fast as the thread takes it. An error of the source fails the task. */
+  feed(source: AsyncIterable<readonly Uint8Array[]>): void {
+    this.#feed(async () => {
+      for await (const parts of source) await this.#link.send(parts);
+    });
+  }
+
+  /** Like `feed`, for the body of a request. */
+  feedBody(body: ByteSource): void {
+    this.#feed(() => this.#link.sendJoined(body, UNJOINED_BYTES));
+  }
+
+  #feed(send: () => Promise<void>): void {
+    this.#feeding = send()
+      .then(() => this.#link.post({ kind: 'end' }))
+      .catch((thrown: unknown) => this.fail(thrown));
   }
 
   /** Sends pieces and then a message, without a wait. The caller bounds what is unanswered. */
@@ -116,6 +129,15 @@ function takeWorker(): Worker {
   }
   if (busy.size >= CONVERSION_THREADS_MAX)
     return [...busy].reduce((one, other) => (other[1] < one[1] ? other : one))[0];
+  return startWorker();
+}
+
+/** Starts threads for tasks that will follow, so that they load their code meanwhile. Unused ones end when idle. */
+export function prepareThreads(count: number): void {
+  while (idle.size < count && idle.size + busy.size < CONVERSION_THREADS_MAX) keepWorker(startWorker());
+}
+
+function startWorker(): Worker {
   const resourceLimits = { maxOldGenerationSizeMb: CONVERSION_HEAP_MB_MAX };
   const worker = new Worker(builtPath('bin/conversion-main.js'), { execArgv: [], resourceLimits });
   // Each task listens for the end of its thread.

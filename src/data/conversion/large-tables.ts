@@ -2,9 +2,9 @@
  * Decides which conversions move off the thread that drives Raft. Small tables do not, since converting them is faster
  * than starting a thread.
  *
- * The size of an upload is a poor guide: it may be unknown, and a few kilobytes of Parquet can hold millions of rows.
- * So each upload or append begins on the main thread, and restarts in a worker thread once it proves to be large or to
- * have a long line.
+ * The size of an upload may be unknown, and a few kilobytes of Parquet can hold millions of rows. So unless its sender
+ * announces a large body, an upload or append begins on the main thread, and restarts in a worker thread once it proves
+ * to be large or to have a long line.
  *
  * Invariant: bytes, warnings and errors do not depend on the thread.
  */
@@ -13,14 +13,14 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
-import { KIB, MIB } from '../../base/units.ts';
+import { KIB } from '../../base/units.ts';
 import { readArrowStream, streamParts } from '../arrow/arrow-stream.ts';
 import { batchBytes } from '../arrow/batch-cutter.ts';
 import { type BatchSource, type ByteSource, resumed } from '../arrow/sources.ts';
 import { type Format, type FormatName, formatOf } from '../formats.ts';
 import { PARQUET_GROUP_ROWS } from '../parquet/parquet-writer.ts';
 import { takingTurns } from '../taking-turns.ts';
-import { ConversionThread } from './conversion-thread.ts';
+import { ConversionThread, LARGE_BODY_BYTES } from './conversion-thread.ts';
 import type { ReadTask } from './messages.ts';
 import {
   type AppendedBody,
@@ -38,7 +38,7 @@ import { writeSections } from './text-sections.ts';
  * A conversion is large if it reads and writes more than this together, which takes about as long as the start of a
  * thread.
  */
-export const LARGE_CONVERSION_BYTES = 16 * MIB;
+export const LARGE_CONVERSION_BYTES = 2 * LARGE_BODY_BYTES;
 /** Minimum size that a piece counts as. Retaining it for the restart takes this much memory, however short it is. */
 const PIECE_BYTES_MIN = 1 * KIB;
 /**
@@ -46,10 +46,10 @@ const PIECE_BYTES_MIN = 1 * KIB;
  * and the first rows are thus reported without waiting for more of the body.
  */
 const MEASURE_AFTER_BYTES = 128 * KIB;
-/** A body of this size makes a large conversion, since its table is about as large again. */
-const LARGE_BODY_BYTES = LARGE_CONVERSION_BYTES / 2;
 
 interface UploadWatch {
+  /** The size that the sender has announced, or 0. It may be wrong. */
+  readonly bodyBytes?: number;
   readonly signal?: AbortSignal | undefined;
   /** This is called whenever the conversion advances, with the rows so far. */
   readonly onProgress?: ((rows: number) => void) | undefined;
@@ -75,10 +75,12 @@ export async function readUpload(
   const kept = new KeptStart(body);
   const isSlow = !isConverted(name) && (await isSlowArrow(kept.peek()));
   if (!isConverted(name) && !isSlow) kept.forget();
-  const convert: Convert<ConvertedTable> = (onWork) =>
-    convertUpload(upload, isConverted(name) ? measured(kept, onWork) : kept.first(), store, (bytes, rows) =>
+  const convert: Convert<ConvertedTable> = async (onWork) => {
+    if (isConverted(name) && (watch.bodyBytes ?? 0) > LARGE_BODY_BYTES) onWork(Number.POSITIVE_INFINITY, 0);
+    return convertUpload(upload, isConverted(name) ? measured(kept, onWork) : kept.first(), store, (bytes, rows) =>
       onWork(isSlow ? Number.POSITIVE_INFINITY : bytes, rows),
     );
+  };
   return readAnywhere({ kind: 'read', upload }, kept, convert, store, watch);
 }
 
@@ -170,7 +172,7 @@ async function readAnywhere<T extends ConvertedTable | AppendNotes>(
   watch.signal?.addEventListener('abort', abort);
   try {
     watch.signal?.throwIfAborted();
-    thread.feed(kept.again());
+    thread.feedBody(kept.again());
     return (await storeFrom(thread, store, watch, task.kind === 'read')) as T;
   } finally {
     watch.signal?.removeEventListener('abort', abort);
@@ -296,8 +298,8 @@ function isLargeOutput(format: FormatName, storedBytes: number): boolean {
 }
 
 /** Whether a table of this stored size is for `writeSections`. */
-export function hasSections({ name, writeMore }: Format, storedBytes: number): boolean {
-  return writeMore !== undefined && isLargeOutput(name, storedBytes);
+export function hasSections({ name, writeSection }: Format, storedBytes: number): boolean {
+  return writeSection !== undefined && isLargeOutput(name, storedBytes);
 }
 
 /**

@@ -63,13 +63,20 @@ export class Link<Sent extends Message, Received extends Message> {
    * Sends a stream of bytes in pieces of JOINED_BYTES and a shorter last one, since a message costs as much as copying
    * many kilobytes. The bytes before an error of the source are sent too.
    *
+   * @param unjoinedBytes parts are sent as they are until they have this size together
    * @throws the error of the source, or the reason of `close`
    */
-  async sendJoined(source: ByteSource): Promise<void> {
+  async sendJoined(source: ByteSource, unjoinedBytes = 0): Promise<void> {
+    let left = unjoinedBytes;
     let joined = this.#takeMemory();
     let filled = 0;
     try {
       for await (const part of source) {
+        if (left > 0) {
+          left -= part.length;
+          await this.send([part]);
+          continue;
+        }
         for (let at = 0; at < part.length; ) {
           const taken = Math.min(JOINED_BYTES - filled, part.length - at);
           joined.set(part.subarray(at, at + taken), filled);
@@ -92,7 +99,7 @@ export class Link<Sent extends Message, Received extends Message> {
    * this thread a full collection.
    */
   giveBack({ buffer }: Uint8Array): void {
-    this.#port.postMessage(buffer, [buffer as ArrayBuffer]);
+    if (buffer.byteLength === JOINED_BYTES) this.#port.postMessage(buffer, [buffer as ArrayBuffer]);
   }
 
   post(message: Exclude<Sent, { readonly kind: 'piece' }>): void {

@@ -26,7 +26,7 @@ interface BodyHeaders {
   readonly 'content-encoding'?: string | undefined;
 }
 
-interface BodyOptions extends Reading, Pick<FormatOptions, 'expected' | 'onWork'> {
+interface BodyOptions extends Reading, Pick<FormatOptions, 'expected' | 'onWork' | 'onUsed'> {
   readonly format: Format;
   readonly types: GivenTypes;
   readonly limits: TableLimits;
@@ -86,6 +86,7 @@ export function convertUpload(
   body: ByteSource,
   store: (file: ByteSource) => Promise<void>,
   onWork: OnWork,
+  onUsed?: BodyOptions['onUsed'],
 ): Promise<ConvertedTable> {
   let rowCount = 0;
   const report = (bytes: number): void => onWork(bytes, rowCount);
@@ -101,7 +102,15 @@ export function convertUpload(
   const onMissingKeys = (keys: readonly MissingKeyJson[]): void => {
     missingKeys = keys;
   };
-  const all = { ...reading, ...options, format, types: parseTypes(types), ...listenersOf(report), onMissingKeys };
+  const all = {
+    ...reading,
+    ...options,
+    format,
+    types: parseTypes(types),
+    ...listenersOf(report),
+    onMissingKeys,
+    onUsed,
+  };
   return readBody(headers, reported(body, report), all, async (batches) => {
     const file = writeArrowFile(counted(withinLimits(batches, options.limits)), () => origins);
     await store(reported(file, report));

@@ -35,9 +35,17 @@ export class LocalRows {
 
   /** @param columns the columns that the rows get, or null if they keep their own */
   constructor(rows: Omit<CopyRows, 'columns'>, columns: Schema | null, read: () => BatchSource) {
-    this.rows = { ...rows, columns: columns && new Uint8Array(Buffer.concat(streamParts(emptyBatch(columns)))) };
+    this.rows = { ...rows, columns: columns && streamOf(columns) };
     this.read = read;
   }
+}
+
+const streamsBySchema = new WeakMap<Schema, Uint8Array>();
+
+function streamOf(columns: Schema): Uint8Array {
+  const stream = streamsBySchema.get(columns) ?? new Uint8Array(Buffer.concat(streamParts(emptyBatch(columns))));
+  streamsBySchema.set(columns, stream);
+  return stream;
 }
 
 /** Cuts the rows `[from, to)` of a file of this size into sections of whole batches. */
@@ -69,6 +77,10 @@ interface SentSection {
   readonly bytes: number;
 }
 
+export function sectionThreads(storedBytes: number): number {
+  return Math.min(availableParallelism(), CONVERSION_THREADS_MAX, Math.ceil(storedBytes / BYTES_PER_THREAD));
+}
+
 /** @param lends whether a chunk is needed only until the next one is requested */
 export async function* writeSections(
   format: Format,
@@ -76,7 +88,7 @@ export async function* writeSections(
   storedBytes: number,
   lends = false,
 ): ByteSource {
-  const count = Math.min(availableParallelism(), CONVERSION_THREADS_MAX, Math.ceil(storedBytes / BYTES_PER_THREAD));
+  const count = sectionThreads(storedBytes);
   const task = { kind: 'sections', mediaType: format.mediaTypes[0]! } as const;
   const threads = Array.from({ length: count }, () => new ConversionThread(task));
   const sent: SentSection[] = [];
@@ -133,7 +145,7 @@ async function* textOf({ thread, isFirst, local }: SentSection, format: Format, 
   if (message.kind === 'section-written') return;
   assert(message.kind === 'section-failed', 'a thread answers each section');
   for await (const chunk of writeSection(format, must(local, 'only a file can fail').read(), isFirst)) {
-    if (written < chunk.length) yield chunk.subarray(written);
+    if (written < chunk.length) yield Buffer.from(chunk.subarray(written));
     written = Math.max(0, written - chunk.length);
   }
 }

@@ -63,6 +63,8 @@ export interface Reading extends Omit<TableReading, 'types'> {
    * null in any column.
    */
   readonly sheetTypes?: readonly (CellType | undefined)[];
+  /** The caller needs a batch only until it requests the next one. */
+  readonly lends?: boolean;
   /** Whether a warning names the columns of CSV that `detect` would change. */
   readonly suggestsDetect?: boolean;
   /** Called before a row of more than LONG_LINE_BYTES is parsed, and while it arrives. It may throw to stop the reader. */

@@ -125,7 +125,7 @@ export class ColumnProfile {
       const to = bounds[bound + 1]!;
       if (from === to) continue;
       if (this.numbers.skips(bytes, from, to)) counts.number++;
-      else if (this.dates.skips(bytes, from, to)) counts.date++;
+      else if (this.dates.skips(rows, from, to)) counts.date++;
       else if (this.#hasCodes || counts.text > counts.number + counts.date + counts.bool + TEXT_LEAD) return;
       else
         this.#addCell(

@@ -13,8 +13,8 @@ import type { CsvStyle } from './csv-style.ts';
 import { type TextBuffer, viewOf } from './text-buffer.ts';
 
 const TAB = 0x09;
-export const LF = 0x0a;
-export const CR = 0x0d;
+const LF = 0x0a;
+const CR = 0x0d;
 const SPACE = 0x20;
 const QUOTE = 0x22;
 const WORD = 2 ** 32;
@@ -25,18 +25,24 @@ export function isBlankByte(byte: number): boolean {
   return byte === SPACE || byte === TAB;
 }
 
-/** @param column has 64-bit floats */
-export function floatCells(column: Data, out: TextBuffer, fallback: CellAppender): CsvCells {
+/**
+ * @param column has 64-bit floats
+ * @param hasIntegers whether an integer is written without a point
+ */
+export function floatCells(column: Data, hasIntegers: boolean, out: TextBuffer, fallback: CellAppender): CsvCells {
   const values: Float64Array = column.values;
   const append = skippingNulls(column, (row) => {
-    if (!out.addFraction(values[row]!)) fallback(row);
+    const value = values[row]!;
+    if (hasIntegers && Number.isSafeInteger(value)) out.addInteger(value);
+    else if (!out.addFraction(value)) fallback(row);
   });
-  return { kind: 'other', append };
+  return hasIntegers ? { kind: 'number', column, append } : { kind: 'other', append };
 }
 
 export function integerCells(column: Data, out: TextBuffer, fallback: CellAppender): CsvCells {
   const append = integerAppender(column, out, fallback);
-  return column.values instanceof BigInt64Array ? { kind: 'int64', column, append } : { kind: 'other', append };
+  if (column.values instanceof BigUint64Array) return { kind: 'other', append };
+  return { kind: column.values instanceof BigInt64Array ? 'int64' : 'number', column, append };
 }
 
 function integerAppender(column: Data, out: TextBuffer, fallback: CellAppender): CellAppender {
@@ -88,7 +94,8 @@ export function textCells(column: Data, style: CsvStyle, out: TextBuffer, fallba
     else if (hasQuotes) addQuoted(out, values, start, end);
     else fallback(row);
   });
-  return offsets instanceof Int32Array ? { kind: 'text', column, isPlain, append } : { kind: 'other', append };
+  if (!(offsets instanceof Int32Array)) return { kind: 'other', append };
+  return { kind: isPlain ? 'plain' : 'text', column, append };
 }
 
 function skippingNulls(column: Data, append: CellAppender): CellAppender {

@@ -7,7 +7,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { asMeaning, type Meaning } from './as-written.ts';
 import { COMMA, isShortest, POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
 import { ChangedNumbers, keptCode } from './changed-cells.ts';
-import { booleanData, type CellReader, floatData, integerData, textData } from './csv-data.ts';
+import { type CellReader, ColumnData } from './csv-data.ts';
 import type { CsvRows } from './csv-records.ts';
 import { LateTypeError } from './late-type.ts';
 import type { CellValue } from './spelled-values.ts';
@@ -100,6 +100,7 @@ interface CsvColumnOptions {
   readonly hasNullTexts: boolean;
   /** Whether a cell that its type would spell in another way makes the column text. */
   readonly asWritten: boolean;
+  readonly lends: boolean;
 }
 
 export class CsvColumn implements CellReader {
@@ -109,6 +110,7 @@ export class CsvColumn implements CellReader {
   /** What the cells mean, if the column is text only to keep their spelling. */
   readonly meaning: Meaning | null;
   readonly changes: ChangedNumbers;
+  readonly data: ColumnData;
   readonly #at: number;
   readonly #asWritten: boolean;
   readonly #separator: string;
@@ -120,7 +122,7 @@ export class CsvColumn implements CellReader {
   /** The first cell whose comma could be either a decimal mark or a thousands separator. */
   #doubtful: { readonly line: number; readonly cell: string } | null = null;
 
-  constructor({ name, at, kind, meant, hasCommas, separator, hasNullTexts, asWritten }: CsvColumnOptions) {
+  constructor({ name, at, kind, meant, hasCommas, separator, hasNullTexts, asWritten, lends }: CsvColumnOptions) {
     const hasSemicolons = separator === ';';
     this.name = name;
     this.type = typeOfKind(kind);
@@ -132,6 +134,7 @@ export class CsvColumn implements CellReader {
     this.#strays =
       asWritten && this.type === 'utf8' && this.meaning === null ? new StrayCells(name, at, hasSemicolons) : null;
     this.changes = new ChangedNumbers(name, this.type);
+    this.data = new ColumnData(at, this, lends);
     this.#separator = separator;
     this.#kind = kind;
     this.#hasCommas = hasCommas;
@@ -157,16 +160,16 @@ export class CsvColumn implements CellReader {
     }
     switch (this.type) {
       case 'int64':
-        return integerData(rows, this.#at, this);
+        return this.data.integers(rows);
       case 'float64':
-        return floatData(rows, this.#at, this.#kind === 'comma-float' ? COMMA : POINT, this);
+        return this.data.floats(rows, this.#kind === 'comma-float' ? COMMA : POINT);
       case 'bool':
-        return booleanData(rows, this.#at, this);
+        return this.data.booleans(rows);
       case 'utf8':
         this.#requireText(rows);
         this.#strays?.add(rows);
         if (this.meaning === 'float') this.changes.code ??= keptCode(rows, this.#at, this.name);
-        return textData(rows, this.#at, this.#hasNullTexts);
+        return this.data.texts(rows, this.#hasNullTexts);
     }
   }
 

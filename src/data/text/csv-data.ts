@@ -10,7 +10,8 @@
 import { Bool, type Data, type DataType, Float64, Int64, Utf8 } from 'apache-arrow';
 import { bitmap, setBit } from '../arrow/bits.ts';
 import { makeColumn } from '../arrow/column-builder.ts';
-import { shortDecimal, shortInteger, smallInteger } from './cell-numbers.ts';
+import { shortDecimal, shortInteger } from './cell-numbers.ts';
+import { digitsAt, lowestBit, marksOf, naturalAt, repeated } from './cell-words.ts';
 import { type CsvRows, isEmptyText } from './csv-records.ts';
 import type { CellValue } from './spelled-values.ts';
 
@@ -20,37 +21,92 @@ export interface CellReader {
   value(rows: CsvRows, row: number): CellValue;
 }
 
-export function integerData(rows: CsvRows, at: number, reader: CellReader): Data {
-  const data = new BigInt64Array(rows.count);
-  const nulls = bitmap(rows.count);
-  const nullCount = fillIntegers(rows, at, reader, data, nulls);
-  return columnOf(new Int64(), rows.count, { nulls, nullCount, data });
-}
+/** Texts are copied in blocks of this size, and the last block may extend beyond the cell. */
+const TEXT_BLOCK_BYTES = 16;
 
-export function floatData(rows: CsvRows, at: number, point: number, reader: CellReader): Data {
-  const data = new Float64Array(rows.count);
-  const nulls = bitmap(rows.count);
-  const nullCount = fillFloats(rows, at, point, reader, data, nulls);
-  return columnOf(new Float64(), rows.count, { nulls, nullCount, data });
-}
+/** Builds the batches of one column. */
+export class ColumnData {
+  /** Whether a text so far was empty, and not in quotes that say so. */
+  hasEmptyCell = false;
+  readonly #at: number;
+  readonly #reader: CellReader;
+  readonly #lends: boolean;
+  /** The values, and the offsets of texts. */
+  readonly #memory: ArrayBuffer[] = [];
 
-export function booleanData(rows: CsvRows, at: number, reader: CellReader): Data {
-  const data = bitmap(rows.count);
-  const nulls = bitmap(rows.count);
-  const nullCount = fillBooleans(rows, at, reader, data, nulls);
-  return columnOf(new Bool(), rows.count, { nulls, nullCount, data });
-}
+  /** @param lends whether a column is needed only until the next one is built, which then reuses its memory */
+  constructor(at: number, reader: CellReader, lends: boolean) {
+    this.#at = at;
+    this.#reader = reader;
+    this.#lends = lends;
+  }
 
-/** @param hasNulls whether an empty cell is null, unless quotes say that it is empty text. */
-export function textData(rows: CsvRows, at: number, hasNulls: boolean): Data {
-  const valueOffsets = new Int32Array(rows.count + 1);
-  const nulls = bitmap(rows.count);
-  const nullCount = fillOffsets(rows, at, hasNulls, valueOffsets, nulls);
-  const length = valueOffsets[rows.count]!;
-  // Add 3 spare bytes: cells are copied in 4-byte words, and the last word may extend beyond the cell.
-  const data = new Uint8Array(length + 3);
-  copyTexts(rows, at, new DataView(rows.bytes.buffer, rows.bytes.byteOffset), new DataView(data.buffer));
-  return columnOf(new Utf8(), rows.count, { nulls, nullCount, valueOffsets, data: data.subarray(0, length) });
+  integers(rows: CsvRows): Data {
+    const data = new BigInt64Array(this.#take(0, 8 * rows.count), 0, rows.count);
+    const nulls = bitmap(rows.count);
+    // Writing two 32-bit halves is faster than creating a bigint.
+    const halves = new Int32Array(data.buffer);
+    let nullCount = 0;
+    for (let row = 0; ; row++) {
+      row = fillIntegers(rows, this.#at, row, halves);
+      if (row === rows.count) return columnOf(new Int64(), rows.count, { nulls, nullCount, data });
+      const value = this.#slowValue(rows, row, nulls) as bigint | null;
+      data[row] = value ?? 0n;
+      if (value === null) nullCount++;
+    }
+  }
+
+  floats(rows: CsvRows, point: number): Data {
+    const data = new Float64Array(this.#take(0, 8 * rows.count), 0, rows.count);
+    const nulls = bitmap(rows.count);
+    let nullCount = 0;
+    for (let row = 0; ; row++) {
+      row = fillFloats(rows, this.#at, row, point, data);
+      if (row === rows.count) return columnOf(new Float64(), rows.count, { nulls, nullCount, data });
+      const value = this.#slowValue(rows, row, nulls) as number | null;
+      data[row] = value ?? 0;
+      if (value === null) nullCount++;
+    }
+  }
+
+  booleans(rows: CsvRows): Data {
+    const data = bitmap(rows.count);
+    const nulls = bitmap(rows.count);
+    const nullCount = fillBooleans(rows, this.#at, this.#reader, data, nulls);
+    return columnOf(new Bool(), rows.count, { nulls, nullCount, data });
+  }
+
+  /** @param hasNulls whether an empty cell is null, unless quotes say that it is empty text. */
+  texts(rows: CsvRows, hasNulls: boolean): Data {
+    const { count } = rows;
+    const valueOffsets = new Int32Array(this.#take(1, 4 * (count + 1)), 0, count + 1);
+    const nulls = bitmap(count);
+    const isAnyEmpty = fillOffsets(rows, this.#at, valueOffsets);
+    const emptyCount = isAnyEmpty && (hasNulls || !this.hasEmptyCell) ? markEmpty(rows, this.#at, nulls) : 0;
+    this.hasEmptyCell ||= emptyCount > 0;
+    const length = valueOffsets[count]!;
+    const memory = this.#take(0, length + TEXT_BLOCK_BYTES);
+    copyTexts(rows, this.#at, new DataView(memory));
+    const data = new Uint8Array(memory, 0, length);
+    return columnOf(new Utf8(), count, { nulls, nullCount: hasNulls ? emptyCount : 0, valueOffsets, data });
+  }
+
+  #slowValue(rows: CsvRows, row: number, nulls: Uint8Array): CellValue {
+    const bound = 2 * (row * rows.width + this.#at);
+    const value = rows.bounds[bound] === rows.bounds[bound + 1] ? null : this.#reader.value(rows, row);
+    if (value === null) setBit(nulls, row);
+    return value;
+  }
+
+  /** Returns memory of at least this size. A new buffer for each batch would cause a full collection every 64 MiB. */
+  #take(slot: number, bytes: number): ArrayBuffer {
+    if (!this.#lends) return new ArrayBuffer(bytes);
+    const kept = this.#memory[slot];
+    // Memory that has grown for one long cell is not kept.
+    if (kept !== undefined && kept.byteLength >= bytes && kept.byteLength <= 4 * bytes + 1024) return kept;
+    this.#memory[slot] = new ArrayBuffer(8 * Math.ceil(bytes / 7));
+    return this.#memory[slot];
+  }
 }
 
 interface Buffers {
@@ -69,62 +125,57 @@ function columnOf(type: DataType, length: number, { nulls, ...parts }: Buffers):
   return makeColumn({ type, length, nullBitmap, ...parts });
 }
 
-/** @returns the number of nulls, like each `fill` function */
-function fillIntegers(rows: CsvRows, at: number, reader: CellReader, data: BigInt64Array, nulls: Uint8Array): number {
-  const { bytes, bounds, width, count } = rows;
-  // Writing two 32-bit halves is faster than creating a bigint.
-  const halves = new Int32Array(data.buffer);
-  let nullCount = 0;
-  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+/** Parses the cells from row `first` on, and returns the row of the first one that is no short integer. */
+function fillIntegers({ bytes, view, bounds, width, count }: CsvRows, at: number, first: number, halves: Int32Array) {
+  let row = first;
+  for (let bound = 2 * (first * width + at); row < count; row++, bound += 2 * width) {
     const from = bounds[bound]!;
     const to = bounds[bound + 1]!;
-    const small = smallInteger(bytes, from, to);
-    if (small >= 0) {
-      halves[2 * row] = small;
-      continue;
-    }
+    const small = naturalAt(view, from, to - from);
+    halves[2 * row] = small;
+    halves[2 * row + 1] = 0;
+    if (small >= 0) continue;
     const value = shortInteger(bytes, from, to);
-    if (!Number.isNaN(value)) {
-      halves[2 * row] = value;
-      halves[2 * row + 1] = Math.floor(value / 2 ** 32);
-      continue;
-    }
-    const other = from === to ? null : reader.value(rows, row);
-    if (other === null) {
-      setBit(nulls, row);
-      nullCount++;
-    } else data[row] = other as bigint;
+    if (Number.isNaN(value)) break;
+    halves[2 * row] = value;
+    halves[2 * row + 1] = Math.floor(value / 2 ** 32);
   }
-  return nullCount;
+  return row;
 }
 
-function fillFloats(
-  rows: CsvRows,
-  at: number,
-  point: number,
-  reader: CellReader,
-  data: Float64Array,
-  nulls: Uint8Array,
-): number {
-  const { bytes, bounds, width, count } = rows;
-  let nullCount = 0;
-  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+const SCALES = Float64Array.from({ length: 9 }, (_, exponent) => Number(`1e${exponent}`));
+
+/** Like `fillIntegers`, for short decimals. */
+function fillFloats(rows: CsvRows, at: number, first: number, point: number, data: Float64Array): number {
+  const { bytes, view, bounds, width, count } = rows;
+  const points = repeated(point);
+  const scales = SCALES;
+  let row = first;
+  for (let bound = 2 * (first * width + at); row < count; row++, bound += 2 * width) {
     const from = bounds[bound]!;
     const to = bounds[bound + 1]!;
-    const value = shortDecimal(bytes, from, to, point);
-    if (!Number.isNaN(value)) {
-      data[row] = value;
+    // The sign is handled without a branch, which would be mispredicted for half of the cells of some columns.
+    const signLength = ((bytes[from]! ^ 0x2d) - 1) >>> 31;
+    const start = from + signLength;
+    const marks = marksOf(view.getInt32(start, true), view.getInt32(start + 4, true), points, points);
+    // Up to seven digits before the point and eight behind it are exact as one integer, so only the division rounds.
+    const wholeLength = lowestBit(marks);
+    const fractionLength = to - start - wholeLength - 1;
+    const whole = naturalAt(view, start, wholeLength);
+    const fraction = digitsAt(view, start + wholeLength + 1, fractionLength);
+    if ((whole | fraction) >= 0) {
+      const scale = scales[fractionLength]!;
+      data[row] = ((whole * scale + fraction) / scale) * (1 - 2 * signLength);
       continue;
     }
-    const other = from === to ? null : reader.value(rows, row);
-    if (other === null) {
-      setBit(nulls, row);
-      nullCount++;
-    } else data[row] = other as number;
+    const value = shortDecimal(bytes, from, to, point);
+    if (Number.isNaN(value)) break;
+    data[row] = value;
   }
-  return nullCount;
+  return row;
 }
 
+/** @returns the number of nulls */
 function fillBooleans(rows: CsvRows, at: number, reader: CellReader, data: Uint8Array, nulls: Uint8Array): number {
   const { bytes, bounds, width, count } = rows;
   let nullCount = 0;
@@ -141,28 +192,41 @@ function fillBooleans(rows: CsvRows, at: number, reader: CellReader, data: Uint8
   return nullCount;
 }
 
-function fillOffsets(rows: CsvRows, at: number, hasNulls: boolean, offsets: Int32Array, nulls: Uint8Array): number {
-  const { bounds, width, count } = rows;
-  let nullCount = 0;
+/** @returns whether any cell is empty */
+function fillOffsets({ bounds, width, count }: CsvRows, at: number, offsets: Int32Array): boolean {
+  let signs = 0;
   let end = 0;
   for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
     const length = bounds[bound + 1]! - bounds[bound]!;
+    signs |= length - 1;
     end += length;
     offsets[row + 1] = end;
-    if (hasNulls && length === 0 && !isEmptyText(rows, row * width + at)) {
-      setBit(nulls, row);
-      nullCount++;
-    }
   }
-  return nullCount;
+  return signs < 0;
 }
 
-function copyTexts({ bounds, width, count }: CsvRows, at: number, source: DataView, target: DataView): void {
+/** Sets the bit of each empty cell that is no empty text, and returns their number. */
+function markEmpty(rows: CsvRows, at: number, bits: Uint8Array): number {
+  const { bounds, width, count } = rows;
+  let marked = 0;
+  for (let row = 0, cell = at; row < count; row++, cell += width) {
+    if (bounds[2 * cell] !== bounds[2 * cell + 1] || isEmptyText(rows, cell)) continue;
+    setBit(bits, row);
+    marked++;
+  }
+  return marked;
+}
+
+/** A float moves eight bytes at once. Only a NaN might change on the way, and its last two bytes are never UTF-8. */
+function copyTexts({ view, bounds, width, count }: CsvRows, at: number, target: DataView): void {
   let end = 0;
   for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
     const from = bounds[bound]!;
     const length = bounds[bound + 1]! - from;
-    for (let done = 0; done < length; done += 4) target.setInt32(end + done, source.getInt32(from + done, true), true);
+    for (let done = 0; done < length; done += 16) {
+      target.setFloat64(end + done, view.getFloat64(from + done, true), true);
+      target.setFloat64(end + done + 8, view.getFloat64(from + done + 8, true), true);
+    }
     end += length;
   }
 }

@@ -14,7 +14,7 @@ import { type ChangedCell, lateRoundedError, paddedError } from './changed-cells
 import { ColumnProfile } from './column-profile.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
 import { CsvColumn, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
-import { type CsvRows, isEmptyText } from './csv-records.ts';
+import type { CsvRows } from './csv-records.ts';
 import { CsvTable } from './csv-table.ts';
 import { DecimalColumns } from './decimal-columns.ts';
 import { detectionWarning, serialWarning, suggestion, TotalRow } from './detection-warnings.ts';
@@ -182,14 +182,13 @@ class BatchReader {
   readonly #reading: Reading;
   /** Profiles of the text columns, kept only to suggest `detect` in a warning. */
   readonly #undetected: readonly ColumnProfile[];
-  /** Positions of the `#undetected` columns with an empty cell, which `detect` would read as null. */
-  readonly #withEmpty = new Set<number>();
   /** For each column, the facts from the other parts of the table. */
   readonly #shown: readonly (readonly Fact[])[];
   readonly #total = new TotalRow();
 
   constructor(table: CsvTable, kinds: CsvKinds, reading: Reading) {
     const { isAppend = false, asWritten = false, suggestsDetect = false, detect, dateOrder, decimalMark } = reading;
+    const { lends = false } = reading;
     const { separator } = table;
     const hasNullTexts = detect !== undefined || reading.sheetTypes !== undefined;
     this.kinds = kinds;
@@ -197,8 +196,8 @@ class BatchReader {
     for (const [at, column] of kinds.entries()) settle(column, this.#shown[at]!);
     this.columns = kinds.map((column, at) =>
       column.profile === null
-        ? new CsvColumn({ ...column, at, hasCommas: hasCommas(column, separator), separator, hasNullTexts })
-        : new SpelledColumn(column.profile, isAppend, hasNullTexts),
+        ? new CsvColumn({ ...column, at, hasCommas: hasCommas(column, separator), separator, hasNullTexts, lends })
+        : new SpelledColumn(column.profile, isAppend, hasNullTexts, lends),
     );
     this.schema = new Schema(this.columns.map(fieldOfColumn));
     checkSchema(this.schema);
@@ -214,6 +213,7 @@ class BatchReader {
   get warnings(): readonly string[] {
     const strays = this.columns.flatMap((column) => (column instanceof CsvColumn ? (column.stray ?? []) : []));
     const profiles = this.kinds.flatMap(({ profile }) => profile ?? []);
+    const withEmpty = this.columns.flatMap(({ data }, at) => (data.hasEmptyCell ? [at] : []));
     return [
       this.#table.skipped,
       this.#table.doubtfulHeader,
@@ -221,7 +221,7 @@ class BatchReader {
       detectionWarning(profiles),
       serialWarning(profiles),
       this.#total.warning,
-      suggestion(this.#undetected, this.#withEmpty),
+      suggestion(this.#undetected, new Set(withEmpty)),
     ].filter((warning) => warning !== null);
   }
 
@@ -231,10 +231,7 @@ class BatchReader {
 
   batchOf(rows: CsvRows): RecordBatch {
     const data = this.columns.map((column) => column.dataOf(rows));
-    for (const profile of this.#undetected) {
-      profile.add(rows);
-      if (!this.#withEmpty.has(profile.at) && hasEmptyCell(rows, profile.at)) this.#withEmpty.add(profile.at);
-    }
+    for (const profile of this.#undetected) profile.add(rows);
     const { detect, asWritten = false, sheetTypes } = this.#reading;
     if (detect !== undefined || asWritten || sheetTypes !== undefined) this.#total.add(rows);
     return batchOf(this.schema, data, rows.count);
@@ -268,12 +265,4 @@ function fieldOfColumn(column: Column): Field {
   if (column instanceof SpelledColumn) return fieldOf(name, cellDataType(type), false);
   const { meaning, hasWrittenNumbers } = column;
   return meaning === null ? fieldOf(name, cellDataType(type), hasWrittenNumbers) : meaningField(name, meaning);
-}
-
-function hasEmptyCell(rows: CsvRows, at: number): boolean {
-  const { bounds, width, count } = rows;
-  for (let cell = at; cell < count * width; cell += width) {
-    if (bounds[2 * cell] === bounds[2 * cell + 1] && !isEmptyText(rows, cell)) return true;
-  }
-  return false;
 }

@@ -12,7 +12,9 @@
 import { PolarisError } from '../../base/errors.ts';
 import { LINE_BYTES_MAX } from '../../base/limits.ts';
 import type { ByteSource } from '../arrow/sources.ts';
+import { lowestBit, marksOf, repeated, SPARE_BYTES } from './cell-words.ts';
 import { LONG_LINE_BYTES, lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
+import { BLOCK_BYTES, beforeReturns, countPlain, listCells } from './plain-rows.ts';
 import type { Row } from './row-chunks.ts';
 
 export type Cells = readonly string[];
@@ -20,6 +22,8 @@ export type Cells = readonly string[];
 /** Rows of a table, as positions in their bytes. Valid until the next ones are read. */
 export interface CsvRows {
   readonly bytes: Buffer;
+  /** A view of `bytes`, which have SPARE_BYTES after the last cell. */
+  readonly view: DataView;
   /** Start and end of each cell, row by row. */
   readonly bounds: Int32Array;
   /** Cells of each row. */
@@ -47,7 +51,7 @@ export function sheetFloat({ bytes, bounds, isSheet }: CsvRows, cell: number): s
 
 /** Whether an empty cell is `""`, in a file that does not quote all cells. @param cell counted over all rows. */
 export function isEmptyText(
-  { bytes, bounds, width, hasQuotedNames, isSheet }: Omit<CsvRows, 'count' | 'lines'>,
+  { bytes, bounds, width, hasQuotedNames, isSheet }: Omit<CsvRows, 'view' | 'count' | 'lines'>,
   cell: number,
 ): boolean {
   const isQuoted = (one: number): boolean => bytes[bounds[2 * one]! - 1] === QUOTE;
@@ -112,36 +116,16 @@ const LONG_ROW_BYTES = LONG_LINE_BYTES;
 /** Returned instead of a position if the row is not complete in the bytes received so far. */
 const UNFINISHED = -1;
 
-/** Padding after the last cell, so that cells can be searched and copied in whole words. */
-const SPARE_BYTES = 8;
-
-/** Multiplying a byte by this repeats it in all four bytes of a word. */
-const EACH_BYTE = 0x01010101;
-
-/**
- * Marks the bytes of a word that are zero by their highest bit. Bytes above the first zero may be marked wrongly, so
- * only the lowest mark counts.
- *
- * The masks are literals: in the bundle a named constant is a variable, and V8 would subtract it as a float.
- */
-function zeroBytes(word: number): number {
-  return (word - 0x01010101) & ~word & 0x80808080;
-}
+/** Bytes whose cells are listed at once. It starts small, since the work behind a row that is not plain is lost. */
+const FIRST_WINDOW_BYTES = 256;
+const WINDOW_BYTES_MAX = 16 * 1024;
 
 /** Returns the position of the next separator or line end. Each is given as a word that repeats its byte. */
 function cellEnd(view: DataView, from: number, separators: number, lineEnds: number): number {
-  for (let at = from; ; at += 4) {
-    const word = view.getInt32(at, true);
-    const marks = zeroBytes(word ^ separators) | zeroBytes(word ^ lineEnds);
-    if (marks !== 0) return at + ((32 - Math.clz32((marks - 1) & ~marks)) >> 3);
+  for (let at = from; ; at += 8) {
+    const marks = marksOf(view.getInt32(at, true), view.getInt32(at + 4, true), separators, lineEnds);
+    if (marks !== 0) return at + lowestBit(marks);
   }
-}
-
-/** Returns the end of a row's last cell. Some programs on Windows convert line ends twice, to CR CR LF. */
-function beforeReturns(bytes: Buffer, from: number, lineEndAt: number): number {
-  let to = lineEndAt;
-  while (to > from && bytes[to - 1] === CR) to--;
-  return to;
 }
 
 function viewOf({ buffer, byteOffset, byteLength }: Buffer): DataView {
@@ -162,7 +146,7 @@ export function isBlankCell(bytes: Buffer, from: number, to: number): boolean {
 
 /** Finds rows one by one, and holds them until they are released. */
 export class CsvRecords {
-  /** The received bytes from the first held row on. */
+  /** The received bytes, at least from the first held row on. */
   bytes: Buffer = Buffer.alloc(SPARE_BYTES);
   /** Start and end of each held cell in `bytes`, row by row. */
   bounds: Int32Array = new Int32Array(256);
@@ -173,7 +157,8 @@ export class CsvRecords {
   hasExcessText = false;
   /** Line on which the last row begins, counted from 1. */
   line = 0;
-  #view = viewOf(this.bytes);
+  view: DataView = viewOf(this.bytes);
+  #words: Int32Array = new Int32Array(this.bytes.buffer);
   readonly #separator: number;
   readonly #lineEnd: number;
   readonly #isSpaced: boolean;
@@ -184,6 +169,8 @@ export class CsvRecords {
   /** The value of `cells` at which the current row is full. */
   #cellsEnd = 0;
   #filled = 0;
+  /** Where the first held row begins. */
+  #heldFrom = 0;
   /** Where the next row begins. */
   #at = 0;
   #nextLine = 1;
@@ -193,6 +180,8 @@ export class CsvRecords {
   #doubled: number[] = [];
   /** An incomplete row is scanned again once `#filled` reaches this value. */
   #searchFrom = 0;
+  /** The rows to come have no quote before this position. */
+  #unquotedTo = 0;
   #isWhole = false;
 
   constructor(
@@ -214,7 +203,7 @@ export class CsvRecords {
 
   /** Bytes of the held rows with their line ends. */
   get heldBytes(): number {
-    return this.#at;
+    return this.#at - this.#heldFrom;
   }
 
   /** Line feeds in all bytes so far. */
@@ -228,9 +217,11 @@ export class CsvRecords {
       const grown = Buffer.allocUnsafeSlow(Math.max(needed + SPARE_BYTES, 2 * this.bytes.byteLength));
       grown.set(this.bytes.subarray(0, this.#filled));
       this.bytes = grown;
-      this.#view = viewOf(grown);
+      this.view = viewOf(grown);
+      this.#words = new Int32Array(grown.buffer, 0, grown.length >> 2);
     }
     this.bytes.set(piece, this.#filled);
+    this.bytes.fill(0, needed, needed + SPARE_BYTES);
     this.#filled = needed;
   }
 
@@ -270,49 +261,54 @@ export class CsvRecords {
 
   /**
    * Holds the next rows for as long as they are plain, which is several times faster than `next`. A plain row is one
-   * short line of `width` unquoted cells, and does not begin with a blank. It has nothing that a caller must check.
+   * short line of `width` cells without a quote, and does not begin with a blank. It has nothing that a caller must check.
    *
    * @param heldBytesMax no further row is taken once `heldBytes` has reached this
    * @returns the number of rows, which are on consecutive lines up to `line`
    */
   nextPlain(width: number, rowsMax: number, heldBytesMax: number): number {
     if (this.#isSpaced || this.#filled < this.#searchFrom) return 0;
-    const { bytes, bounds } = this;
-    const view = this.#view;
-    const filled = this.#filled;
     const separator = this.#separator;
-    const lineEnd = this.#lineEnd;
-    const quote = this.#quote;
-    const separators = Math.imul(separator, EACH_BYTE);
-    const lineEnds = Math.imul(lineEnd, EACH_BYTE);
-    const countMax = Math.min(rowsMax, Math.floor((bounds.length / 2 - this.cells) / width));
-    bytes[filled] = lineEnd;
-    let start = this.#at;
-    let bound = 2 * this.cells;
+    const startMax = this.#heldFrom + heldBytesMax;
+    const end = this.#nextQuote();
     let count = 0;
-    for (; count < countMax && start < heldBytesMax; count++) {
-      if (bytes[start]! <= SPACE || bytes[start] === separator) break;
-      const lastBound = bound + 2 * (width - 1);
-      let from = start;
-      let to = cellEnd(view, from, separators, lineEnds);
-      while (bound < lastBound && bytes[to] === separator && bytes[from] !== quote) {
-        bounds[bound++] = from;
-        bounds[bound++] = to;
-        from = to + 1;
-        to = cellEnd(view, from, separators, lineEnds);
-      }
-      if (bound < lastBound || bytes[to] !== lineEnd || bytes[from] === quote) break;
-      if (to === filled || to - start > LONG_ROW_BYTES) break;
-      bounds[bound++] = from;
-      bounds[bound++] = beforeReturns(bytes, from, to);
-      start = to + 1;
+    let listed = 2 * this.cells;
+    let isPlain = true;
+    for (let from = this.#at, size = FIRST_WINDOW_BYTES; isPlain && from < end; ) {
+      const to = Math.min(end, from + size) + BLOCK_BYTES - 1;
+      const bounds = this.#reserve(listed + 2 * (size + BLOCK_BYTES + 1));
+      const first = 2 * this.cells;
+      bounds[first] = this.#at;
+      listed = listCells(this.#words, from, to & -BLOCK_BYTES, separator, this.#lineEnd, bounds, listed);
+      const countMax = Math.min(rowsMax - count, Math.floor((listed - first) / (2 * width)));
+      const found = countPlain(this.bytes, bounds, first, width, countMax, separator, startMax, end);
+      count += found;
+      this.cells += found * width;
+      this.#at = bounds[2 * this.cells]!;
+      isPlain = found === countMax && count < rowsMax;
+      from = to & -BLOCK_BYTES;
+      size = Math.min(2 * size, WINDOW_BYTES_MAX);
     }
     if (count === 0) return 0;
-    this.#at = start;
-    this.cells += count * width;
     this.#nextLine += count;
     this.line = this.#nextLine - 1;
     return count;
+  }
+
+  /** Returns the position of the first quote in the rows to come, or their end. */
+  #nextQuote(): number {
+    const from = Math.max(this.#at, this.#unquotedTo);
+    const found = this.#quote < 0 || from === this.#filled ? -1 : this.bytes.indexOf(QUOTE, from);
+    this.#unquotedTo = found < 0 ? this.#filled : Math.min(found, this.#filled);
+    return this.#unquotedTo;
+  }
+
+  #reserve(length: number): Int32Array {
+    if (length <= this.bounds.length) return this.bounds;
+    const grown = new Int32Array(Math.max(length, 2 * this.bounds.length));
+    grown.set(this.bounds);
+    this.bounds = grown;
+    return grown;
   }
 
   text(cell: number): string {
@@ -326,23 +322,28 @@ export class CsvRecords {
 
   /** Forgets the held rows. */
   release(): void {
+    this.cells = 0;
+    this.#heldFrom = this.#at;
+    // A piece may have many batches, so its rest moves only once it is shorter than what was read.
+    if (this.#filled > 2 * this.#at) return;
     this.bytes.copyWithin(0, this.#at, this.#filled);
     this.#filled -= this.#at;
     this.#searchFrom -= this.#at;
-    [this.#at, this.cells] = [0, 0];
+    this.#unquotedTo = Math.max(0, this.#unquotedTo - this.#at);
+    [this.#at, this.#heldFrom] = [0, 0];
   }
 
   /** Returns the end of the row, where its line end begins. */
   #findCells(start: number): number {
     const { bytes } = this;
-    const view = this.#view;
+    const view = this.view;
     const filled = this.#filled;
     const separator = this.#separator;
     const lineEnd = this.#lineEnd;
     const quote = this.#quote;
     const isSpaced = this.#isSpaced;
-    const separators = Math.imul(separator, EACH_BYTE);
-    const lineEnds = Math.imul(lineEnd, EACH_BYTE);
+    const separators = repeated(separator);
+    const lineEnds = repeated(lineEnd);
     bytes[filled] = lineEnd;
     for (let at = start; ; at++) {
       while (isSpaced && at > start && bytes[at] === SPACE) at++;
@@ -399,11 +400,7 @@ export class CsvRecords {
       return;
     }
     const at = 2 * this.cells++;
-    if (at === this.bounds.length) {
-      const grown = new Int32Array(2 * at);
-      grown.set(this.bounds);
-      this.bounds = grown;
-    }
+    this.#reserve(at + 2);
     this.bounds[at] = from;
     this.bounds[at + 1] = to;
   }

@@ -141,9 +141,10 @@ export class CsvTable {
   *#groups(records: CsvRecords, isLast: boolean): Generator<CsvRows> {
     while (this.#isFull(records) || (isLast && this.#count > 0)) {
       this.#checkNames(records);
-      const { bytes, bounds } = records;
+      const { bytes, view, bounds } = records;
       yield {
         bytes,
+        view,
         bounds,
         width: this.#names.length,
         count: this.#count,

@@ -9,57 +9,71 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-import type { Data, Field, RecordBatch } from 'apache-arrow';
+import type { Data, Field, RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { bitsOf, kindOf } from '../arrow/column-type.ts';
 import { reader, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { hasWrittenNumbers, isComputed } from './as-written.ts';
-import { CR, floatCells, integerCells, isBlankByte, LF, textCells } from './csv-cells.ts';
-import { type CsvCells, cellsAppender } from './csv-lines.ts';
+import { floatCells, integerCells, isBlankByte, textCells } from './csv-cells.ts';
+import { type CsvCells, linesAppender } from './csv-lines.ts';
 import type { CsvStyle } from './csv-style.ts';
 import { jsonParts, jsonWriter } from './json-writer.ts';
 import { floatText } from './spelled-cell.ts';
 import type { TextBuffer } from './text-buffer.ts';
 import { excerpt } from './text-cells.ts';
-import { cellBytes, inSlices, isLargeRow, type TextParts, textSource } from './text-writer.ts';
+import {
+  cellBytes,
+  inSlices,
+  isLargeRow,
+  type RowsAppender,
+  type RowWriter,
+  type TextParts,
+  textSource,
+} from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
 import { writtenDigits } from './written-numbers.ts';
 
-/** @throws PolarisError BAD_DATA for a cell that needs quotes in a style without them */
-export function writeCsv(batches: BatchSource, style: CsvStyle = {}, hasHeader = true): ByteSource {
-  const { separator = ',', lineEnd = '\n', hasQuotes = true, hasByteOrderMark = false } = style;
-  return textSource(
-    batches,
-    (batch, out) => {
-      if (separator === ',' && hasQuotes && isLargeRow(batch)) return () => largeLine(batch, style);
-      return lineAppender(batch, style, out);
-    },
-    ({ fields }) => {
-      if (!hasHeader || fields.length === 0) return '';
-      const names = fields.map(({ name }) => (hasQuotes ? quotedName(name) : quoterOf(name, style)(name)));
-      return `${hasByteOrderMark ? '\ufeff' : ''}${names.join(separator)}${lineEnd}`;
-    },
-  );
+/**
+ * @param lends whether a piece is needed only until the next one is requested
+ * @throws PolarisError BAD_DATA for a cell that needs quotes in a style without them
+ */
+export function writeCsv(batches: BatchSource, style: CsvStyle = {}, hasHeader = true, lends = false): ByteSource {
+  const header = (schema: Schema): string => (hasHeader ? headerOf(schema, style) : '');
+  return textSource(batches, rowWriterOf(style), { header, lends });
 }
 
-function lineAppender({ schema, data }: RecordBatch, style: CsvStyle, out: TextBuffer): (row: number) => null {
+function headerOf({ fields }: Schema, style: CsvStyle): string {
+  const { separator = ',', lineEnd = '\n', hasQuotes = true, hasByteOrderMark = false } = style;
+  if (fields.length === 0) return '';
+  const names = fields.map(({ name }) => (hasQuotes ? quotedName(name) : quoterOf(name, style)(name)));
+  return `${hasByteOrderMark ? '\ufeff' : ''}${names.join(separator)}${lineEnd}`;
+}
+
+function rowWriterOf(style: CsvStyle): RowWriter {
+  const { separator = ',', hasQuotes = true } = style;
+  return (batch, out) => {
+    if (separator === ',' && hasQuotes && isLargeRow(batch)) return () => largeLine(batch, style);
+    return { append: appenderOf(batch, style, out) };
+  };
+}
+
+function appenderOf({ schema, data }: RecordBatch, style: CsvStyle, out: TextBuffer): RowsAppender {
   const { separator = ',', lineEnd = '\n', hasQuotes = true } = style;
   const columns = schema.fields.map((field, at) => cellsOf(field, data.children[at]!, style, out));
-  const appendCells = cellsAppender(columns, separator.charCodeAt(0), out);
-  const nulls = nullRow(schema.fields).join(separator);
-  return (row) => {
-    const start = out.length;
-    appendCells(row);
+  const mend = (start: number): void => {
     const hasOnlySeparators = out.length - start < columns.length;
-    if (hasQuotes && hasOnlySeparators) {
-      out.length = start;
-      out.addText(nulls);
-    } else if (hasQuotes && separator === '\t') quoteBlankLine(out, start);
-    if (lineEnd === '\r\n') out.addByte(CR);
-    out.addByte(LF);
-    return null;
+    if (!hasOnlySeparators) return quoteBlankLine(out, start);
+    out.length = start;
+    out.addText(nullRow(schema.fields).join(separator));
   };
+  const mendedBytesMax = !hasQuotes ? -1 : separator === '\t' ? Number.POSITIVE_INFINITY : columns.length - 1;
+  return linesAppender(
+    columns,
+    data.length,
+    { separator: separator.charCodeAt(0), lineEnd, mendedBytesMax, mend },
+    out,
+  );
 }
 
 /** Quotes the spaces in the line from `start` if it has only tabs and spaces, since readers would skip it. */
@@ -84,7 +98,8 @@ function cellsOf(field: Field, column: Data, style: CsvStyle, out: TextBuffer): 
     case 'duration':
       return integerCells(column, out, fromValue);
     case 'float':
-      return bitsOf(field.type) === 64 ? floatCells(column, out, fromValue) : { kind: 'other', append: fromValue };
+      if (bitsOf(field.type) !== 64) return { kind: 'other', append: fromValue };
+      return floatCells(column, hasWrittenNumbers(field), out, fromValue);
     default:
       return { kind: 'other', append: fromValue };
   }

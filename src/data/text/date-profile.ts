@@ -3,8 +3,9 @@
  */
 import { DATE_ORDERS, type DateOrder } from '../../protocol/api/table-reading.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
+import type { CsvRows } from './csv-records.ts';
 import { Conventions, type Fact, type PlacedCell } from './spelled/conventions.ts';
-import { ISO_DATE_LENGTH, isoSeconds, type SpelledDate, spelledDate } from './spelled/dates.ts';
+import { ISO_DATE_LENGTH, isIsoDate, isoSeconds, type SpelledDate, spelledDate } from './spelled/dates.ts';
 import type { CellType } from './text-cells.ts';
 import { dateText } from './value-text.ts';
 
@@ -50,9 +51,10 @@ export class DateProfile {
   }
 
   /** Fast path: returns true for an ISO date that cannot change the profile, without creating a string. */
-  skips(bytes: Uint8Array, from: number, to: number): boolean {
-    const isKnown = this.#hasZone === false && (this.#hasTime || to - from === ISO_DATE_LENGTH);
-    return isKnown && !Number.isNaN(isoSeconds(bytes, from, to));
+  skips({ bytes, view }: CsvRows, from: number, to: number): boolean {
+    if (this.#hasZone !== false) return false;
+    if (to - from === ISO_DATE_LENGTH) return isIsoDate(view, from);
+    return this.#hasTime && !Number.isNaN(isoSeconds(bytes, from, to));
   }
 
   /** @returns why the cell contradicts earlier ones, or null. */

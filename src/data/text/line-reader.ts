@@ -92,7 +92,7 @@ export async function* withoutByteOrderMark(source: ByteSource): ByteSource {
       yield piece;
       continue;
     }
-    start = start.byteLength === 0 ? piece : Buffer.concat([start, piece]);
+    start = start.byteLength === 0 && piece.byteLength >= 3 ? piece : Buffer.concat([start, piece]);
     if (start.byteLength < 3) continue;
     yield start[0] === 0xef && start[1] === 0xbb && start[2] === 0xbf ? start.subarray(3) : start;
     start = null;
@@ -134,7 +134,8 @@ export async function* requireUtf8(source: ByteSource, lineFeeds?: () => number)
     const text = whole.subarray(0, end);
     if (!isUtf8(text)) throw invalidUtf8(1 + (lineFeeds?.() ?? counted) + firstInvalidLine(text));
     if (lineFeeds === undefined) counted += lineFeedsIn(text);
-    tail = whole.subarray(end);
+    // The tail is copied, since the source may reuse its piece.
+    tail = Uint8Array.from(whole.subarray(end));
     if (text.byteLength > 0) yield text;
   }
   if (tail.byteLength > 0) throw invalidUtf8(1 + (lineFeeds?.() ?? counted));

@@ -7,7 +7,7 @@ import { dataOf } from '../arrow/column-builder.ts';
 import { COMMA, POINT } from './cell-numbers.ts';
 import { ChangedNumbers } from './changed-cells.ts';
 import type { ColumnProfile } from './column-profile.ts';
-import { booleanData, type CellReader, floatData, integerData, textData } from './csv-data.ts';
+import { type CellReader, ColumnData } from './csv-data.ts';
 import { type CsvRows, sheetFloat } from './csv-records.ts';
 import { LateTypeError } from './late-type.ts';
 import { DAY_SECONDS, isoSeconds } from './spelled/dates.ts';
@@ -18,16 +18,18 @@ export class SpelledColumn implements CellReader {
   readonly name: string;
   readonly type: CellType;
   readonly changes: ChangedNumbers;
+  readonly data: ColumnData;
   readonly #profile: ColumnProfile;
   readonly #isExact: boolean;
   readonly #hasNullTexts: boolean;
   #assumption: string | null = null;
 
   /** @param isExact whether `float64` refuses an integer that it would round. */
-  constructor(profile: ColumnProfile, isExact: boolean, hasNullTexts: boolean) {
+  constructor(profile: ColumnProfile, isExact: boolean, hasNullTexts: boolean, lends: boolean) {
     this.name = profile.name;
     this.type = profile.type;
     this.changes = new ChangedNumbers(this.name, this.type);
+    this.data = new ColumnData(profile.at, this, lends);
     this.#profile = profile;
     this.#isExact = isExact;
     this.#hasNullTexts = hasNullTexts;
@@ -38,7 +40,7 @@ export class SpelledColumn implements CellReader {
    * @throws LateTypeError if they show that earlier rows were misread, or PolarisError for a cell that does not fit
    */
   dataOf(rows: CsvRows): Data {
-    const { at, type, assumption, numbers } = this.#profile;
+    const { type, assumption, numbers } = this.#profile;
     const isMisread = type !== 'utf8' && this.#assumption !== null && assumption !== this.#assumption;
     if (type !== this.type || isMisread) {
       const detail = `Column ${excerpt(this.name)} has a cell from line ${rows.lines[0]} on that is not written like the earlier ones`;
@@ -48,13 +50,13 @@ export class SpelledColumn implements CellReader {
     this.#assumption = assumption;
     switch (type) {
       case 'int64':
-        return integerData(rows, at, this);
+        return this.data.integers(rows);
       case 'float64':
-        return floatData(rows, at, numbers.mark === 'comma' ? COMMA : POINT, this);
+        return this.data.floats(rows, numbers.mark === 'comma' ? COMMA : POINT);
       case 'bool':
-        return booleanData(rows, at, this);
+        return this.data.booleans(rows);
       case 'utf8':
-        return textData(rows, at, this.#hasNullTexts);
+        return this.data.texts(rows, this.#hasNullTexts);
       default:
         return dataOf(
           cellDataType(type),

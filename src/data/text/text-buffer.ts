@@ -2,6 +2,7 @@
  * TextBuffer: collects UTF-8 for one piece of output, so that writers need no string per row or cell.
  */
 import { KIB, MIB } from '../../base/units.ts';
+import { lowestBit } from './cell-words.ts';
 
 const FIRST_BYTES = 1 * KIB;
 /** A buffer that a long row has grown beyond this size is not reused. */
@@ -103,11 +104,11 @@ export class TextBuffer {
     return false;
   }
 
-  /** Returns the bytes, which the caller may keep, and empties the buffer. */
-  take(): Uint8Array {
+  /** Returns the bytes, and empties the buffer. With `lends`, they are valid only until it is written again. */
+  take(lends = false): Uint8Array {
     const written = this.#bytes.subarray(0, this.length);
     this.length = 0;
-    if (this.#bytes.length <= REUSED_BYTES_MAX) return Buffer.from(written);
+    if (this.#bytes.length <= REUSED_BYTES_MAX) return lends ? written : Buffer.from(written);
     this.#resize(FIRST_BYTES);
     return written;
   }
@@ -136,11 +137,33 @@ export function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
   return new DataView(buffer, byteOffset, length);
 }
 
-/** Writes an integer in `(-2^31, 2^31)` at a position, and returns the one behind it. */
+/** Writes an integer in `(-2^31, 2^31)` at a position, and returns the one behind it. It needs room for 11 bytes. */
 export function putInteger(view: DataView, at: number, value: number): number {
-  if (value >= 0) return putDigits(view, at, value, digitCount(value));
-  view.setUint8(at, MINUS);
-  return putDigits(view, at + 1, -value | 0, digitCount(-value));
+  view.setUint8(at, 0x2d);
+  const start = (at - (value >> 31)) | 0;
+  const size = Math.abs(value) | 0;
+  if (size < 10_000) return putFirstDigits(view, start, size);
+  if (size >= 100_000_000) return putDigits(view, start, size, digitCount(size));
+  const high = (size / 10_000) | 0;
+  const end = putFirstDigits(view, start, high);
+  view.setInt32(end, fourDigits((size - Math.imul(high, 10_000)) | 0) | 0x30303030, true);
+  return (end + 4) | 0;
+}
+
+/** Returns the digits of a number below 10,000 as the bytes of a word. The products divide by 100 and by 10. */
+function fourDigits(value: number): number {
+  const hundreds = Math.imul(value, 5243) >>> 19;
+  const pairs = hundreds | ((value - Math.imul(hundreds, 100)) << 16);
+  const tens = (Math.imul(pairs, 103) >>> 10) & 0x000f000f;
+  return tens | ((pairs - Math.imul(tens, 10)) << 8);
+}
+
+/** Writes a number below 10,000 without its leading zeros, and without a branch on its length. */
+function putFirstDigits(view: DataView, at: number, value: number): number {
+  const digits = fourDigits(value);
+  const zeros = lowestBit(digits | 0x01000000) >> 3;
+  view.setInt32(at, (digits | 0x30303030) >> (zeros << 3), true);
+  return (at + 4 - zeros) | 0;
 }
 
 function putDigits(view: DataView, start: number, value: number, count: number): number {

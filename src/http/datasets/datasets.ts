@@ -19,6 +19,7 @@ import { SINCE } from '../../base/protocol.ts';
 import { isoTime } from '../../base/text/iso-time.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { readLocalState } from '../../data/blobs/local-state.ts';
+import { LARGE_BODY_BYTES, prepareThreads } from '../../data/conversion/conversion-thread.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import { SQL_TYPE } from '../../protocol/api/media-types.ts';
 import type { Change } from '../../state/commands/table.ts';
@@ -129,6 +130,8 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       }
       context.streams.enter(context, reply);
       using watch = new UploadProgress(request, reply);
+      // The thread starts while this one loads Arrow, whose own formats need none.
+      if (watch.bodyBytes > LARGE_BODY_BYTES && mediaType(request)?.includes('arrow') !== true) prepareThreads(1);
       const { takeIn } = await import('./table-bytes.ts');
       const { handle, stamp, ...described } = await takeIn(context.data, request.headers, body, {
         ...reading,

@@ -26,9 +26,17 @@ import { hashOfSmall, SMALL_BLOB_BYTES_MAX } from '../../data/blobs/small/small-
 import { arrowFileOf } from '../../data/blobs/stored-table.ts';
 import { storeRows } from '../../data/blobs/task-blobs.ts';
 import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
+import { prepareThreads } from '../../data/conversion/conversion-thread.ts';
 import { hasSections, readUpload, writeTable } from '../../data/conversion/large-tables.ts';
 import type { ConvertedTable } from '../../data/conversion/read-body.ts';
-import { LocalRows, type SectionSource, sectionRanges, writeSections } from '../../data/conversion/text-sections.ts';
+import {
+  LocalRows,
+  SECTION_BYTES,
+  type SectionSource,
+  sectionRanges,
+  sectionThreads,
+  writeSections,
+} from '../../data/conversion/text-sections.ts';
 import { type Format, formatFor, formatNamed, formatOf } from '../../data/formats.ts';
 import { eachWithoutExact, hasExactColumn, withExactColumnOf, withoutExactColumn } from '../../data/rows/exact-rows.ts';
 import { eachWithGivenKeys } from '../../data/rows/given-json.ts';
@@ -91,7 +99,7 @@ interface TakeOptions extends TableReading, Pick<Reading, 'asWritten' | 'suggest
   readonly continues?: Part | undefined;
   /** For a task's output, the encoded record of which points its rows came from. */
   readonly origins?: string | undefined;
-  readonly watch?: Pick<UploadProgress, 'signal' | 'onProgress' | 'onConverted'>;
+  readonly watch?: Pick<UploadProgress, 'signal' | 'bodyBytes' | 'onProgress' | 'onConverted'>;
 }
 
 /**
@@ -165,6 +173,9 @@ export function giveOut(
     contentType,
     async open(lends = false) {
       const write = (batches: BatchSource) => writeShown(givesKeys ? eachWithGivenKeys(batches) : batches, lends);
+      const storedBytes = storedBytesOf(wanted);
+      // The threads start while the footers are read.
+      if (hasSections(formatFor(accept), storedBytes)) prepareThreads(sectionThreads(storedBytes));
       // Opened before the response begins, so that missing data is an error response and not a broken one.
       const blob = await blobStore.open(first.hash, first.bytes);
       const file = await arrowFileOf(blob);
@@ -222,24 +233,28 @@ async function* sectionsOf(
     }
   }
   for await (const part of takingTurns(parts)) {
-    const { hash, bytes = 0, columns: rules = [] } = part;
-    const file = bytes > SMALL_BLOB_BYTES_MAX && rules.length === 0 ? await openFile(blobStore, part) : null;
+    const { hash, bytes = 0, rows, columns: rules = [] } = part;
+    const isFile = bytes > SMALL_BLOB_BYTES_MAX && rules.length === 0;
+    // Reading a footer verifies a whole piece, so it is left to the thread if the blob is one section.
+    const needsFooter = rows === undefined || bytes > SECTION_BYTES || (common !== null && mayWiden);
+    const file = isFile && needsFooter ? await openFile(blobStore, part) : null;
     // The columns of Arrow outputs widen by their values, and those of plain rows by their schema alone.
-    if (file === null || (common !== null && mayWiden && !isInferred(file.schema))) {
+    if (!isFile || (file !== null && common !== null && mayWiden && !isInferred(file.schema))) {
       yield* shownAs(format, widening(part));
       continue;
     }
-    if (common !== null && mayWiden) common = widenedFor(common, file.schema);
+    if (file !== null && common !== null && mayWiden) common = widenedFor(common, file.schema);
+    const end = part.to ?? file?.rows ?? must(rows, 'the rows are known without the footer');
     const columns = common;
     async function* read(from: number, to: number): BatchSource {
       for await (const batch of readPart(blobStore, { hash, bytes, from, to }))
         yield columns === null ? batch : withColumns(batch, columns);
     }
-    for (const { from, to } of sectionRanges(file, bytes, part)) {
+    for (const { from, to } of file === null ? [{ from: part.from ?? 0, to: end }] : sectionRanges(file, bytes, part)) {
       // The copy is located for each section, since a new stamp renames it.
       const path = await blobStore.locate?.(hash);
       if (path == null) {
-        yield* shownAs(format, read(from, part.to ?? file.rows));
+        yield* shownAs(format, read(from, end));
         break;
       }
       yield new LocalRows({ copy: { path, hash, bytes }, from, to }, columns, () => shownAs(format, read(from, to)));

@@ -7,7 +7,12 @@
  * its Connection header, which is meant for one hop.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { COPY_BYTES_PER_MS, PROGRESS_OPTION, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
+import {
+  BODY_BYTES_HEADER,
+  COPY_BYTES_PER_MS,
+  PROGRESS_OPTION,
+  READ_ROWS_HEADER,
+} from '../../protocol/api/upload-progress.ts';
 import { whenGone } from '../request/long-poll-limiter.ts';
 import { disconnected } from '../request/problem.ts';
 
@@ -18,6 +23,8 @@ export class UploadProgress implements Disposable {
   readonly #gone = new AbortController();
   /** This aborts when the client is gone. */
   readonly signal: AbortSignal = this.#gone.signal;
+  /** The size of the body as the client has announced it, or 0. */
+  readonly bodyBytes: number;
   readonly #endWatch: () => void;
   readonly #reply: FastifyReply;
   readonly #timer: NodeJS.Timeout | undefined;
@@ -27,6 +34,7 @@ export class UploadProgress implements Disposable {
   #copyingUntil = 0;
 
   constructor({ headers, raw }: FastifyRequest, reply: FastifyReply) {
+    this.bodyBytes = Number(headers['content-length'] ?? headers[BODY_BYTES_HEADER]) || 0;
     this.#reply = reply;
     this.#bytesRead = raw.socket.bytesRead;
     this.#endWatch = whenGone(reply, () => this.#gone.abort(disconnected()));

@@ -15,5 +15,8 @@ export const PROGRESS_HEADERS = { connection: `keep-alive, te, ${PROGRESS_OPTION
 /** This header of a response `102 Processing` has the number of rows that the node has read. */
 export const READ_ROWS_HEADER = 'polaris-rows';
 
+/** The expected size of a body without Content-Length, such as a file that may still change. It is only a hint. */
+export const BODY_BYTES_HEADER = 'polaris-body-bytes';
+
 /** 8 MiB/s: the slowest rate at which a node may copy the data to others before it responds. */
 export const COPY_BYTES_PER_MS = (8 * MIB) / 1_000;

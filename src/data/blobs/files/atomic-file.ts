@@ -97,10 +97,22 @@ async function replace(target: string, source: Source, fail: Fail): Promise<void
  * source may lend its chunks.
  */
 async function writeJoined(file: FileHandle, source: Source, fail: Fail): Promise<void> {
-  const joined = Buffer.allocUnsafeSlow(WRITE_BYTES);
+  // One buffer is filled while the other is written.
+  let [joined, other] = [Buffer.allocUnsafeSlow(WRITE_BYTES), Buffer.allocUnsafeSlow(WRITE_BYTES)];
   let filled = 0;
   let unsyncedBytes = 0;
+  // A failure surfaces when one of these promises is awaited before the next write or sync.
+  let writing = Promise.resolve();
   let syncing = Promise.resolve();
+  const write = async (piece: Uint8Array): Promise<void> => {
+    await writePiece(file, piece);
+    unsyncedBytes += piece.length;
+    if (unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX / 2) return;
+    await syncing;
+    unsyncedBytes = 0;
+    syncing = file.datasync();
+    syncing.catch(() => {});
+  };
   for await (const chunk of source) {
     for (let at = 0; at < chunk.length; ) {
       const taken = Math.min(WRITE_BYTES - filled, chunk.length - at);
@@ -108,17 +120,14 @@ async function writeJoined(file: FileHandle, source: Source, fail: Fail): Promis
       at += taken;
       filled += taken;
       if (filled < WRITE_BYTES) continue;
-      await writePiece(file, joined).catch(fail);
+      await writing.catch(fail);
+      writing = write(joined);
+      writing.catch(() => {});
+      [joined, other] = [other, joined];
       filled = 0;
-      unsyncedBytes += WRITE_BYTES;
-      if (unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX / 2) continue;
-      await syncing.catch(fail);
-      unsyncedBytes = 0;
-      syncing = file.datasync();
-      // A failure surfaces when the promise is awaited before the next sync.
-      syncing.catch(() => {});
     }
   }
+  await writing.catch(fail);
   await writePiece(file, joined.subarray(0, filled)).catch(fail);
   await syncing.catch(fail);
 }

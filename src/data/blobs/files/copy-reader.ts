@@ -23,6 +23,25 @@ export interface CopyFile extends SizedBlob {
 /** O_NONBLOCK: opening a FIFO would block. */
 const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
+interface KeptPiece {
+  /** Identifies the open file. */
+  readonly digests: Uint8Array;
+  readonly index: number;
+  readonly bytes: Uint8Array;
+}
+
+/**
+ * Verified pieces of which a read has used only a part: the last one of a file, whose rows are read after its footer,
+ * and the one in which the next read of consecutive rows begins. All files of a thread share this memory.
+ */
+const keptPieces: [KeptPiece | null, KeptPiece | null] = [null, null];
+
+function keep(slot: 0 | 1, digests: Uint8Array, index: number, piece: Uint8Array): void {
+  const bytes = keptPieces[slot]?.bytes ?? new Uint8Array(BLOB_PIECE_BYTES);
+  bytes.set(piece);
+  keptPieces[slot] = { digests, index, bytes };
+}
+
 /** Reads only the footer. @throws PolarisError BLOB_DAMAGED, BAD_ARROW; errors of the disk. So do its batches. */
 export async function readCopy(copy: CopyFile): Promise<ArrowFile> {
   const { hash, bytes } = copy;
@@ -32,8 +51,14 @@ export async function readCopy(copy: CopyFile): Promise<ArrowFile> {
     using memory = new BorrowedBuffer(BLOB_PIECE_BYTES);
     for (const { index, from, to } of cutsOf(bytes, { start, end })) {
       const range = pieceRange(index, bytes);
-      const piece = readInto(memory.bytes.subarray(0, range.end - range.start), copy, range.start);
-      checkPiece(hash, index, digestNow(piece), digests);
+      const piece = memory.bytes.subarray(0, range.end - range.start);
+      const kept = keptPieces.find((one) => one?.digests === digests && one.index === index);
+      if (kept != null) piece.set(kept.bytes.subarray(from, to), from);
+      else {
+        checkPiece(hash, index, digestNow(readInto(piece, copy, range.start)), digests);
+        if (to - from < piece.length && (range.end === bytes || to < piece.length))
+          keep(range.end === bytes ? 0 : 1, digests, index, piece);
+      }
       yield piece.subarray(from, to);
     }
   }

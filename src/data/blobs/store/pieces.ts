@@ -8,9 +8,10 @@
  * A stored copy is the content followed by the list. Both are in one file, so one rename publishes them together; the
  * list comes last because it is known only at the end. The lengths of both follow from the length of the content.
  *
- * Digests are computed off the main thread, which also drives Raft: a MiB takes up to 6 ms on a processor without SHA
- * instructions, and a large upload must not delay heartbeats. A piece is mostly read soon after it was written, so the
- * process remembers recent digests by a cheaper tag of their content.
+ * The main thread also drives Raft, and a large upload must not delay heartbeats. On a processor without SHA
+ * instructions a MiB takes up to 6 ms, so digests are computed in other threads there. With them, copying a piece for
+ * another thread would take almost as long as its digest. A piece is often read repeatedly, so the process remembers
+ * recent digests by a cheaper tag of their content.
  */
 import { createHash, subtle } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
@@ -27,6 +28,9 @@ export const DIGEST_BYTES = 32;
 
 /** Number of cached digests. They take 2 MB and cover 16 GiB of full pieces. */
 const RECENT_DIGESTS = 16_384;
+
+/** With SHA instructions a piece takes about 0.6 ms, and without them at least 2 ms. */
+const FAST_PIECE_MS = 1.5;
 
 const recentDigests = new LRUCache<string, string>({ maxSize: RECENT_DIGESTS, sizeCalculation: () => 1 });
 
@@ -48,9 +52,34 @@ export function pieceRange(index: number, bytes: number): ByteRange {
 
 export async function digestOf(piece: Uint8Array): Promise<Uint8Array> {
   const tag = new ContentTag().update(piece).end();
-  const digest = recentDigests.get(tag) ?? Buffer.from(await subtle.digest('SHA-256', piece)).toString('latin1');
+  const digest = recentDigests.get(tag) ?? Buffer.from(await computeDigest(piece)).toString('latin1');
   recentDigests.set(tag, digest);
   return new Uint8Array(Buffer.from(digest, 'latin1'));
+}
+
+/** Like `digestOf`, for a piece that is being written. With fast hashes its tag would cost more than it may save. */
+export function digestOfNew(piece: Uint8Array): Promise<Uint8Array> {
+  return hashesFast() ? computeDigest(piece) : digestOf(piece);
+}
+
+async function computeDigest(piece: Uint8Array): Promise<Uint8Array> {
+  return hashesFast() ? digestNow(piece) : new Uint8Array(await subtle.digest('SHA-256', piece));
+}
+
+let isFast: boolean | undefined;
+
+/** Measures once. The fastest of a few samples counts, since the system may interrupt one. */
+function hashesFast(): boolean {
+  if (isFast !== undefined) return isFast;
+  const sample = new Uint8Array(BLOB_PIECE_BYTES / 16);
+  const times = Array.from({ length: 4 }, () => {
+    const hash = createHash('sha256');
+    const begunAt = performance.now();
+    hash.update(sample);
+    return performance.now() - begunAt;
+  });
+  isFast = 16 * Math.min(...times) < FAST_PIECE_MS;
+  return isFast;
 }
 
 /** Computes a digest synchronously, for a small blob or in a thread that does not drive Raft. */

@@ -19,7 +19,7 @@ import {
   cutsOf,
   DigestList,
   damagedBlob,
-  digestOf,
+  digestOfNew,
   hashOfDigests,
   pieceCount,
 } from './pieces.ts';
@@ -153,7 +153,7 @@ async function write(upload: BlobUpload, source: AsyncIterable<Uint8Array>, maxB
   const list = new DigestList();
   let bytes = 0;
   const store = async (piece: Uint8Array): Promise<void> => {
-    const [digest] = await Promise.all([digestOf(piece), upload.append(piece)]);
+    const [, digest] = await Promise.all([upload.append(piece), digestOfNew(piece)]);
     list.add(digest);
     bytes += piece.length;
   };
