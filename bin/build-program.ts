@@ -140,8 +140,10 @@ const importsByLauncher: Plugin = {
 const WORKER_MAINS = {
   'host-main': 'src/worker/jobhost/process/host-main.ts',
   'function-main': 'src/worker/jobhost/thread/function-main.ts',
-  'conversion-main': 'src/data/conversion/conversion-main.ts',
 };
+
+/** A conversion thread loads the modules of Parquet and workbooks on demand, since it starts for a single request. */
+const CONVERSION_MAIN = { 'conversion-main': 'src/data/conversion/conversion-main.ts' };
 
 /** These entry points run job types. They share their modules with the bundled types and the provided packages. */
 const BUNDLED_MAINS = Object.fromEntries(
@@ -175,7 +177,13 @@ const JOINED_AFTER: { readonly [module: string]: readonly string[] } = {
 
 /** @param jobTypes the modules of the bundled job types */
 export async function buildPrograms(jobTypes: readonly string[]): Promise<void> {
-  await Promise.all([buildLaunchers(), buildPolaris(), buildWorkerMains(), buildBundledTypes(jobTypes)]);
+  await Promise.all([
+    buildLaunchers(),
+    buildPolaris(),
+    buildWorkerMains(),
+    buildConversion(),
+    buildBundledTypes(jobTypes),
+  ]);
 }
 
 async function buildLaunchers(): Promise<void> {
@@ -193,7 +201,7 @@ async function buildLaunchers(): Promise<void> {
       },
       banner: { js: '#!/usr/bin/env node' },
     });
-  await launchers(['polaris', ...Object.keys(WORKER_MAINS)], false);
+  await launchers(['polaris', ...Object.keys({ ...WORKER_MAINS, ...CONVERSION_MAIN })], false);
   await launchers(Object.keys(BUNDLED_MAINS), true);
   writeFileSync(builtPath('bin/package.json'), '{ "type": "commonjs" }\n');
 }
@@ -233,6 +241,20 @@ async function buildWorkerMains(): Promise<void> {
     plugins: [withoutUnused, importsByLauncher],
   });
   for (const path of Object.keys(metafile.outputs)) write(path, [path]);
+}
+
+async function buildConversion(): Promise<void> {
+  const { metafile, write } = await compile({
+    entryPoints: CONVERSION_MAIN,
+    splitting: true,
+    chunkNames: 'conversion-[name]-[hash]',
+    external: UNBUNDLED,
+    plugins: [withoutUnused],
+  });
+  const main = relative(PACKAGE_DIR, builtPath('program/conversion-main.js'));
+  const atOnce = importsOf(main, metafile);
+  write(main, atOnce);
+  for (const path of Object.keys(metafile.outputs)) if (!atOnce.has(path)) write(path, [path]);
 }
 
 async function buildBundledTypes(jobTypes: readonly string[]): Promise<void> {

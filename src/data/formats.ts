@@ -13,8 +13,6 @@ import { type ArrowLayout, peekLayout } from './arrow/arrow-layout.ts';
 import { readArrowStream, writeArrowStream } from './arrow/arrow-stream.ts';
 import type { BatchSource, ByteSource } from './arrow/sources.ts';
 import { isKnownCharset } from './decode-text.ts';
-import { readParquet } from './parquet/parquet-reader.ts';
-import { writeParquet } from './parquet/parquet-writer.ts';
 import { withKeyLists } from './rows/key-lists.ts';
 import { spool } from './spool.ts';
 import type { Reading } from './text/as-written.ts';
@@ -108,9 +106,13 @@ export const FORMATS: readonly Format[] = [
     mediaTypes: ['application/vnd.apache.parquet', 'application/x-parquet'],
     async *read(source, { spoolPath, spoolBytesMax, asWritten }) {
       await using file = await spool(source, spoolPath, spoolBytesMax);
+      const { readParquet } = await import('./parquet/parquet-reader.ts');
       yield* readParquet(file.read, file.bytes, asWritten);
     },
-    write: writeParquet,
+    async *write(batches) {
+      const { writeParquet } = await import('./parquet/parquet-writer.ts');
+      yield* writeParquet(batches);
+    },
   },
   { name: 'text', mediaTypes: ['text/plain'], isText: true, read: readText, write: null },
   {

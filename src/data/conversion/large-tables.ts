@@ -18,7 +18,6 @@ import { readArrowStream, streamParts } from '../arrow/arrow-stream.ts';
 import { batchBytes } from '../arrow/batch-cutter.ts';
 import { type BatchSource, type ByteSource, resumed } from '../arrow/sources.ts';
 import { type Format, type FormatName, formatOf } from '../formats.ts';
-import { PARQUET_GROUP_ROWS } from '../parquet/parquet-writer.ts';
 import { takingTurns } from '../taking-turns.ts';
 import { ConversionThread, LARGE_BODY_BYTES } from './conversion-thread.ts';
 import type { ReadTask } from './messages.ts';
@@ -338,6 +337,7 @@ async function firstRowGroup(
   source: BatchSource,
   isLarge: (bytes: number) => boolean,
 ): Promise<{ readonly bytes: number; readonly batches: BatchSource }> {
+  const { PARQUET_GROUP_ROWS } = await import('../parquet/parquet-writer.ts');
   const rest = source[Symbol.asyncIterator]();
   const first: RecordBatch[] = [];
   let [rows, bytes] = [0, 0];

@@ -7,7 +7,6 @@
  * Invariant: no accepted part has a value that depends on a convention which another part rules out.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { COLUMNS_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
@@ -49,7 +48,8 @@ const OPTIONS = [
 ] as const;
 
 /** Limits for an untrusted summary. They exceed the facts of any column and the JSON size of the widest table. */
-const SUMMARY = z.array(z.array(z.string().max(32)).max(32)).max(COLUMNS_MAX);
+const FACTS_MAX = 32;
+const FACT_LENGTH_MAX = 32;
 const SUMMARY_BYTES = 1 * MIB;
 
 export class TableSpellings {
@@ -119,12 +119,23 @@ export class TableSpellings {
   }
 }
 
+/** zod is not used here, since each conversion thread would have to load it. */
+function isListOf(value: unknown, lengthMax: number, isItem: (item: unknown) => boolean): boolean {
+  return Array.isArray(value) && value.length <= lengthMax && value.every(isItem);
+}
+
+function isFact(value: unknown): boolean {
+  return typeof value === 'string' && value.length <= FACT_LENGTH_MAX;
+}
+
 /** A fact that this version does not know has no effect. */
 function parseSummary(summary: string): Fact[][] {
   if (summary === 'none') return [];
   try {
     const json = inflateRawSync(Buffer.from(summary, 'base64url'), { maxOutputLength: SUMMARY_BYTES });
-    return SUMMARY.parse(JSON.parse(json.toString())) as Fact[][];
+    const columns: unknown = JSON.parse(json.toString());
+    if (isListOf(columns, COLUMNS_MAX, (facts) => isListOf(facts, FACTS_MAX, isFact))) return columns as Fact[][];
+    throw new Error('the summary is no list of facts for each column');
   } catch (cause) {
     const detail = 'polaris-spellings must be none, or the spellings in the answer to the previous append';
     throw new PolarisError('BAD_REQUEST', detail, { cause });
