@@ -64,7 +64,7 @@ export class EndCheck {
 
   #countLines(bytes: Buffer): void {
     if (this.#isCsv && bytes.includes(QUOTE)) this.#countUnquoted(bytes.toString('latin1'));
-    else if (!this.#isQuoted) this.#lines += lineFeedsIn(new DataView(bytes.buffer, bytes.byteOffset, bytes.length));
+    else if (!this.#isQuoted) this.#lines += lineFeedsIn(bytes);
   }
 
   /** Searching a string is several times faster than a loop over the bytes, and needs no time to warm up. */
@@ -83,19 +83,29 @@ export class EndCheck {
   }
 }
 
-/** Counts in words, without a branch per line. */
-function lineFeedsIn(view: DataView): number {
-  const length = view.byteLength | 0;
-  let count = 0;
-  let at = 0;
-  for (; at + 4 <= length; at += 4) {
-    const word = view.getInt32(at, true) ^ 0x0a0a0a0a;
-    const zeros = ~(((word & 0x7f7f7f7f) + 0x7f7f7f7f) | word) & 0x80808080;
-    // The product sums the four marks in its highest byte.
-    count = (count + (Math.imul(zeros >>> 7, 0x01010101) >>> 24)) | 0;
-  }
-  for (; at < length; at++) if (view.getUint8(at) === LINE_FEED) count++;
+/** Counts the aligned middle in words, without a branch per line. */
+function lineFeedsIn(bytes: Buffer): number {
+  const start = Math.min(bytes.length, -bytes.byteOffset & 3);
+  const wordCount = (bytes.length - start) >> 2;
+  let count = wordCount === 0 ? 0 : lineFeedsOfWords(new Int32Array(bytes.buffer, bytes.byteOffset + start, wordCount));
+  for (let at = 0; at < start; at++) if (bytes[at] === LINE_FEED) count++;
+  for (let at = start + 4 * wordCount; at < bytes.length; at++) if (bytes[at] === LINE_FEED) count++;
   return count;
+}
+
+function lineFeedsOfWords(words: Int32Array): number {
+  const length = words.length | 0;
+  let others = 0;
+  for (let at = 0; at < length; ) {
+    // Each byte of `sums` counts the bytes that are no line feed. Those of 63 words fit the one byte of their total.
+    let sums = 0;
+    for (const end = Math.min(length, at + 63); at < end; at++) {
+      const word = words[at]!;
+      sums = (sums + ((((((word & 0x7f7f7f7f) ^ 0x0a0a0a0a) + 0x7f7f7f7f) | word) >>> 7) & 0x01010101)) | 0;
+    }
+    others += Math.imul(sums, 0x01010101) >>> 24;
+  }
+  return 4 * length - others;
 }
 
 /** Removes END_MARK from a response to which the node appends it. */

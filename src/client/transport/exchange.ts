@@ -3,7 +3,7 @@
  */
 
 import {
-  Agent,
+  type Agent,
   type ClientRequest,
   type IncomingMessage,
   type OutgoingHttpHeaders,
@@ -19,6 +19,7 @@ import { KIB } from '../../base/units.ts';
 import { pathIn } from '../../state/namespaces/namespace.ts';
 import { type AnswerHead, noAnswer, parseAnswer, problemError, type Tried } from './answers.ts';
 import { Countdown } from './awake-time.ts';
+import { DirectAgent } from './direct-agent.ts';
 import type { Endpoint } from './endpoint.ts';
 
 /**
@@ -33,7 +34,7 @@ const KEEP_ALIVE = { keepAlive: true, timeout: 5_000, maxFreeSockets: WORKERS_MA
  * The agent for loopback addresses. With NODE_USE_ENV_PROXY the global agents use a proxy, whose loopback is not ours
  * and which must not see the token.
  */
-const DIRECT = new Agent(KEEP_ALIVE);
+const DIRECT = new DirectAgent(KEEP_ALIVE);
 let directSecure: Agent | undefined;
 
 export interface Question {
