@@ -6,9 +6,10 @@
  *
  * Invariant: CSV has the same bytes for these batches as for those of `withColumns`.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { type Field, Schema } from 'apache-arrow';
 import { batchOf } from '../arrow/column-builder.ts';
-import { typeText } from '../arrow/column-type.ts';
+import { fieldsOf, typeText } from '../arrow/column-type.ts';
 import type { BatchSource } from '../arrow/sources.ts';
 import { withColumns } from '../blobs/common-columns.ts';
 import { isInferred } from '../rows/row-batches.ts';
@@ -39,10 +40,15 @@ function printedSchema(own: Schema, common: Schema): Schema | null {
 }
 
 function printedField(own: Field, common: Field): Field | null {
-  if (own.name !== common.name || common.metadata.size > 0 || !common.nullable) return null;
-  if (isWholeFloat(own)) return typeText(common.type) === 'int64' ? fieldOf(own.name, own.type, true) : null;
-  const isFlat = own.type.children === null;
-  return isFlat && own.metadata.size === 0 && typeText(own.type) === typeText(common.type) ? common : null;
+  if (own.name !== common.name || common.nullable !== own.nullable) return null;
+  if (isWholeFloat(own)) {
+    const isWhole = typeText(common.type) === 'int64' && kindOfField(common) === 'whole';
+    return isWhole ? fieldOf(own.name, own.type, true) : null;
+  }
+  const hasSameMarks = isDeepStrictEqual(own.metadata, common.metadata);
+  return fieldsOf(own.type).length === 0 && typeText(own.type) === typeText(common.type) && hasSameMarks
+    ? common
+    : null;
 }
 
 function isWholeFloat(field: Field): boolean {

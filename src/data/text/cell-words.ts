@@ -1,5 +1,5 @@
 /**
- * Reads the cells of CSV in words of four bytes. A loop over single bytes ends at a length that the processor cannot
+ * Reads and copies the cells of CSV in words. A loop over single bytes ends at a length that the processor cannot
  * predict, which costs more than all other work on a short cell.
  *
  * Each function may read up to SPARE_BYTES beyond its cell. The masks are literals: in the bundle a named constant is a
@@ -8,6 +8,7 @@
 
 /** Padding that the bytes need after the last cell. */
 export const SPARE_BYTES = 32;
+export const TEXT_BLOCK_BYTES = 16;
 
 /** Returns a word that has this byte four times. */
 export function repeated(byte: number): number {
@@ -51,4 +52,16 @@ export function digitsAt(view: DataView, from: number, length: number): number {
 /** Like `digitsAt`, but returns -1 for leading zeros. */
 export function naturalAt(view: DataView, from: number, length: number): number {
   return view.getUint8(from) === 0x30 && length > 1 ? -1 : digitsAt(view, from, length);
+}
+
+/**
+ * Copies UTF-8 in blocks of TEXT_BLOCK_BYTES, and returns its end in the target. The rest of the last block must be UTF-8
+ * too: a float moves eight bytes at once, and only a NaN might change on the way, whose last two bytes are never UTF-8.
+ */
+export function copyText(source: DataView, from: number, length: number, target: DataView, to: number): number {
+  for (let done = 0; done < length; done += 16) {
+    target.setFloat64(to + done, source.getFloat64(from + done, true), true);
+    target.setFloat64(to + done + 8, source.getFloat64(from + done + 8, true), true);
+  }
+  return (to + length) | 0;
 }

@@ -11,7 +11,7 @@ import { Bool, type Data, type DataType, Float64, Int64, Utf8 } from 'apache-arr
 import { bitmap, setBit } from '../arrow/bits.ts';
 import { makeColumn } from '../arrow/column-builder.ts';
 import { shortDecimal, shortInteger } from './cell-numbers.ts';
-import { digitsAt, lowestBit, marksOf, naturalAt, repeated } from './cell-words.ts';
+import { copyText, digitsAt, lowestBit, marksOf, naturalAt, repeated, TEXT_BLOCK_BYTES } from './cell-words.ts';
 import { type CsvRows, isEmptyText } from './csv-records.ts';
 import type { CellValue } from './spelled-values.ts';
 
@@ -20,9 +20,6 @@ export interface CellReader {
   /** @throws PolarisError if the cell is not of the type of the column */
   value(rows: CsvRows, row: number): CellValue;
 }
-
-/** Texts are copied in blocks of this size, and the last block may extend beyond the cell. */
-const TEXT_BLOCK_BYTES = 16;
 
 /** Builds the batches of one column. */
 export class ColumnData {
@@ -217,17 +214,11 @@ function markEmpty(rows: CsvRows, at: number, bits: Uint8Array): number {
   return marked;
 }
 
-/** A float moves eight bytes at once. Only a NaN might change on the way, and its last two bytes are never UTF-8. */
 function copyTexts({ view, bounds, width, count }: CsvRows, at: number, target: DataView): void {
   let end = 0;
   for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
     const from = bounds[bound]!;
-    const length = bounds[bound + 1]! - from;
-    for (let done = 0; done < length; done += 16) {
-      target.setFloat64(end + done, view.getFloat64(from + done, true), true);
-      target.setFloat64(end + done + 8, view.getFloat64(from + done + 8, true), true);
-    }
-    end += length;
+    end = copyText(view, from, bounds[bound + 1]! - from, target, end);
   }
 }
 

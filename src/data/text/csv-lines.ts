@@ -7,6 +7,7 @@
 import type { Data } from 'apache-arrow';
 import { validityOf } from '../arrow/column-values.ts';
 import { compiled, INLINED_COLUMNS_MAX, isNullCode } from '../arrow/generated-code.ts';
+import { copyText, lowestBit, marksOf, repeated, TEXT_BLOCK_BYTES } from './cell-words.ts';
 import { putInteger, type TextBuffer, viewOf } from './text-buffer.ts';
 import type { RowsAppender } from './text-writer.ts';
 
@@ -32,10 +33,8 @@ export interface LineStyle {
 
 /** A longer text is copied faster by a call. */
 const COPIED_BYTES_MAX = 96;
-/** A text is copied in blocks of this size, of which the last may reach beyond its end. */
-const BLOCK_BYTES = 16;
 /** The room for a cell and the separator or line end behind it. */
-const CELL_BYTES_MAX = COPIED_BYTES_MAX + BLOCK_BYTES;
+const CELL_BYTES_MAX = COPIED_BYTES_MAX + TEXT_BLOCK_BYTES;
 
 export function linesAppender(
   cells: readonly CsvCells[],
@@ -43,27 +42,29 @@ export function linesAppender(
   style: LineStyle,
   out: TextBuffer,
 ): RowsAppender {
+  const appendLine = lineAppender(cells, style, out);
+  return (first, lengthMax) => {
+    let row = first;
+    for (; row < rows && out.length < lengthMax; row++) appendLine(row);
+    return row;
+  };
+}
+
+function lineAppender(cells: readonly CsvCells[], style: LineStyle, out: TextBuffer): CellAppender {
   const { separator, lineEnd, mendedBytesMax, mend } = style;
   const shapes = cells.map(shapeOf);
   const key = `csv ${separator} ${lineEnd} ${shapes.map(({ kind, hasNulls }) => kind + Number(hasNulls))}`;
-  const append =
-    cells.length > INLINED_COLUMNS_MAX ? null : compiled<readonly unknown[], number>(key, () => bodyOf(shapes, style));
-  if (append !== null) {
-    const parts = [rows, out, putInteger, mendedBytesMax, mend, ...cells.flatMap(partsOf)];
-    return (first, lengthMax) => append([first, lengthMax, ...parts]);
-  }
-  return (first, lengthMax) => {
-    let row = first;
-    for (; row < rows && out.length < lengthMax; row++) {
-      const start = out.length;
-      for (let at = 0; at < cells.length; at++) {
-        if (at > 0) out.addByte(separator);
-        cells[at]!.append(row);
-      }
-      if (out.length - start <= mendedBytesMax) mend(start);
-      out.addText(lineEnd);
+  const make =
+    cells.length > INLINED_COLUMNS_MAX ? null : compiled<unknown, CellAppender>(key, () => bodyOf(shapes, style));
+  if (make !== null) return make([HELPERS, out, mendedBytesMax, mend, ...cells.map(partsOf)]);
+  return (row) => {
+    const start = out.length;
+    for (let at = 0; at < cells.length; at++) {
+      if (at > 0) out.addByte(separator);
+      cells[at]!.append(row);
     }
-    return row;
+    if (out.length - start <= mendedBytesMax) mend(start);
+    out.addText(lineEnd);
   };
 }
 
@@ -76,24 +77,21 @@ function shapeOf(cells: CsvCells): Shape {
   return { kind: cells.kind, hasNulls: cells.kind !== 'other' && validityOf(cells.column) !== null };
 }
 
-/** The variables that the code has for each column. */
-const NAMES = ['append', 'bits', 'offset', 'values', 'ends', 'endMax'];
-
+/** Returns the values of the variables that `bodyOf` declares for a column. */
 function partsOf(cells: CsvCells): readonly unknown[] {
-  if (cells.kind === 'other') return [cells.append, null, 0, null, null, 0];
+  if (cells.kind === 'other') return [cells.append];
   const { values, valueOffsets, offset, length } = cells.column;
   const common = [cells.append, validityOf(cells.column), offset];
-  if (cells.kind === 'number') return [...common, values, null, 0];
-  if (cells.kind === 'int64')
-    return [...common, new Int32Array(values.buffer, values.byteOffset, 2 * values.length), null, 0];
-  return [...common, viewOf(values), valueOffsets, valueOffsets[length]! - BLOCK_BYTES];
+  if (cells.kind === 'number') return [...common, values];
+  if (cells.kind === 'int64') return [...common, new Int32Array(values.buffer, values.byteOffset, 2 * values.length)];
+  return [...common, viewOf(values), valueOffsets, valueOffsets[length]! - TEXT_BLOCK_BYTES];
 }
 
+/** The code has no loop, for each of which V8 might compile all of it once more. */
 function bodyOf(shapes: readonly Shape[], { separator, lineEnd }: LineStyle): string {
-  const common = ['first', 'lengthMax', 'rows', 'out', 'putInteger', 'mendedBytesMax', 'mend'];
-  const names = [...common, ...shapes.flatMap((_, at) => NAMES.map((name) => name + at))];
-  const room = (shapes.length + 1) * CELL_BYTES_MAX;
-  const reserve = `view = out.reserveView(${room}); to = out.length | 0; toMax = view.byteLength - ${room} | 0;`;
+  const names = ['append', 'bits', 'offset', 'values', 'ends', 'endMax'];
+  const variables = shapes.map((_, at) => `[${names.map((name) => name + at)}]`);
+  const reserve = `view = out.reserveView(${(shapes.length + 1) * CELL_BYTES_MAX}); to = out.length | 0;`;
   const cells = shapes.map(({ kind, hasNulls }, at) => {
     const append = `{ out.length = to; append${at}(row); ${reserve} }`;
     if (kind === 'other') return append;
@@ -101,18 +99,16 @@ function bodyOf(shapes: readonly Shape[], { separator, lineEnd }: LineStyle): st
     return `${hasNulls ? `if (!${isNullCode(`bits${at}`, `offset${at}`, 'row')})` : ''} { ${code} else ${append} }`;
   });
   const put = (byte: number): string => `view.setUint8(to, ${byte}); to = to + 1 | 0;\n`;
-  return `const ${names.map((name, at) => `${name} = given[${at}]`)};
-    let view, to, toMax, row = first | 0;
-    ${reserve}
-    for (; row < rows && to < lengthMax; row++) {
-      if (to > toMax) { out.length = to; ${reserve} }
+  return `var [{ ${Object.keys(HELPERS)} }, out, mendedBytesMax, mend, ${variables}] = given;
+    return (row) => {
+      let view, to;
+      ${reserve}
       const lineStart = to;
       ${cells.join(put(separator))}
       if (to - lineStart <= mendedBytesMax) { out.length = to; mend(lineStart); ${reserve} }
       ${Array.from(Buffer.from(lineEnd), put).join('')}
-    }
-    out.length = to;
-    return row;`;
+      out.length = to;
+    };`;
 }
 
 /** Returns an `if` statement that writes the cell if it can, like `textCode`. */
@@ -124,26 +120,25 @@ function integerCode(at: number, kind: 'int64' | 'number'): string {
   return `const ${read}; if (${fits} && low > ${-(2 ** 31)}) to = putInteger(view, to, low);`;
 }
 
-/**
- * Whether a text that begins with a blank or a quote needs quotes depends on the style, so `append` decides that. A float
- * moves eight bytes at once. Only a NaN might change on the way, and its last two bytes are never UTF-8.
- */
+/** Whether a text that begins with a blank or a quote needs quotes depends on the style, so `append` decides that. */
 function textCode(at: number, kind: 'text' | 'plain', separator: number): string {
-  const zeroBytes = (word: string): string => `((${word}) - 0x01010101 & ~(${word}) & 0x80808080)`;
-  const marks = [separator, 0x22, 0x0d, 0x0a].map((byte) => zeroBytes(`word ^ ${Math.imul(byte, 0x01010101)}`));
-  const copy =
-    kind === 'plain'
-      ? `for (let done = 0; isCopied && done < length; done += 16) {
-          view.setFloat64(to + done, values${at}.getFloat64(start + done, true), true);
-          view.setFloat64(to + done + 8, values${at}.getFloat64(start + done + 8, true), true);
-        }`
-      : `for (let done = 0; isCopied && done < length; done += 4) {
-          const word = values${at}.getInt32(start + done, true);
-          view.setInt32(to + done, word, true);
-          isCopied = (${marks.join(' | ')}) === 0;
-        }`;
-  return `const start = ends${at}[row], end = ends${at}[row + 1], length = end - start | 0;
-    let isCopied = length > 0 && length <= ${COPIED_BYTES_MAX} && end <= endMax${at} && values${at}.getUint8(start) > 0x22;
-    ${copy}
-    if (isCopied) to = to + length | 0;`;
+  const isCopied = [
+    `length > 0 && length <= ${COPIED_BYTES_MAX} && start + length <= endMax${at} && values${at}.getUint8(start) > 0x22`,
+    ...(kind === 'text' ? [`!hasSpecial(values${at}, start, length, ${repeated(separator)})`] : []),
+  ];
+  return `const start = ends${at}[row], length = ends${at}[row + 1] - start | 0;
+    if (${isCopied.join(' && ')}) to = copyText(values${at}, start, length, view, to);`;
 }
+
+/** Whether a text has a separator, a quote or a line end. It may read up to seven bytes beyond the text. */
+function hasSpecial(view: DataView, from: number, length: number, separators: number): boolean {
+  for (let done = 0; done < length; done += 8) {
+    const first = view.getInt32(from + done, true);
+    const second = view.getInt32(from + done + 4, true);
+    const marks = marksOf(first, second, separators, 0x22222222) | marksOf(first, second, 0x0a0a0a0a, 0x0d0d0d0d);
+    if (marks !== 0) return done + lowestBit(marks) < length;
+  }
+  return false;
+}
+
+const HELPERS = { putInteger, copyText, hasSpecial };
