@@ -31,6 +31,8 @@ export interface FormatOptions extends XlsxOptions {
   readonly expected?: JsonShapes | undefined;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
   readonly charset?: string | null;
+  /** Whether the sender would send the table again. */
+  readonly isRepeatable?: boolean | undefined;
   /** Called with pieces of the source whose memory is no longer needed. Only the reader of CSV knows that. */
   readonly onUsed?: ((piece: Uint8Array) => void) | undefined;
 }

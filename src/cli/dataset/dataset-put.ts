@@ -5,7 +5,7 @@
 
 import { withoutNulls } from '../../base/collections/without-nulls.ts';
 import type { IfVersion, PutOptions } from '../../client/datasets.ts';
-import { type DataSource, withExpectedSize } from '../../client/transport/upload.ts';
+import { asFile, type DataSource } from '../../client/transport/upload.ts';
 import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import { countOf, countText } from '../../protocol/api/point-names.ts';
 import {
@@ -112,7 +112,7 @@ function oneFile(io: CliIo, args: CliArguments, file: string): Upload {
       : [`A single file gets no column from its path, so ${names} is not stored; ${advice}.`];
   };
   const { source, bytes } = openSource(io, file);
-  const lent = bytes === null ? source : withExpectedSize(() => lentPieces(file), bytes);
+  const lent = bytes === null ? source : asFile(() => lentPieces(file), bytes);
   return { source: lent, bytes, options, files: 1, warnings };
 }
 

@@ -8,6 +8,7 @@ export class StallTimer {
   /** Aborts on a stall, or when the caller's signal does. */
   readonly signal: AbortSignal;
   readonly #controller = new AbortController();
+  #hasEnded = false;
   #timer: Countdown | undefined;
   #awaitAgain: (() => void) | undefined;
 
@@ -27,6 +28,7 @@ export class StallTimer {
    */
   await(timeoutMs: number, isWorking?: () => Promise<boolean>): void {
     this.pause();
+    if (this.#hasEnded) return;
     const timer = new Countdown(timeoutMs, async () => {
       const waits = isWorking !== undefined && (await isWorking());
       if (this.#timer !== timer) return;
@@ -40,6 +42,12 @@ export class StallTimer {
   /** The other side has made progress, so a wait for it starts again. */
   restart(): void {
     if (this.#timer !== undefined) this.#awaitAgain?.();
+  }
+
+  /** Stops waiting for good. A node may answer while the next chunk is read, whose wait would keep the process alive. */
+  end(): void {
+    this.pause();
+    this.#hasEnded = true;
   }
 
   /** Stops waiting: this side is busy. */

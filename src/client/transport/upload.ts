@@ -6,6 +6,7 @@
 import type { RequestOptions } from 'node:http';
 import { PolarisError } from '../../base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
+import { isLoopback } from '../../base/text/address.ts';
 import { whenConnected } from '../../base/tls/connected.ts';
 import { endWithPeer } from '../../base/tls/silent-peer.ts';
 import { KIB } from '../../base/units.ts';
@@ -15,6 +16,8 @@ import {
   COPY_BYTES_PER_MS,
   PROGRESS_HEADERS,
   READ_ROWS_HEADER,
+  REPEATABLE_HEADER,
+  SEND_AGAIN_DETAIL,
 } from '../../protocol/api/upload-progress.ts';
 import { noAnswer, type Tried } from './answers.ts';
 import type { Endpoint } from './endpoint.ts';
@@ -29,12 +32,11 @@ const CLIENT_STORE_BYTES_PER_MS = (128 * KIB) / 1_000;
 /** Bytes, a function that returns a new stream for each attempt, or a stream, which can be sent only once. */
 export type DataSource = Uint8Array | (() => AsyncIterable<Uint8Array>) | AsyncIterable<Uint8Array>;
 
-/** The sizes of sources that are no bytes. A node chooses by them which thread converts a table. */
-const expectedSizes = new WeakMap<DataSource, number>();
+const fileSizes = new WeakMap<DataSource, number>();
 
-/** Notes how many bytes a source probably has, and returns it. */
-export function withExpectedSize<T extends DataSource>(source: T, bytes: number): T {
-  expectedSizes.set(source, bytes);
+/** Marks a source as a file that has this size for now, and returns it. */
+export function asFile(source: () => AsyncIterable<Uint8Array>, bytes: number): DataSource {
+  fileSizes.set(source, bytes);
   return source;
 }
 
@@ -56,6 +58,7 @@ export class Upload {
   readonly #source: DataSource;
   readonly #options: UploadOptions;
   #isTaken = false;
+  #wasAskedAgain = false;
 
   constructor(source: DataSource, options: UploadOptions) {
     this.#source = source;
@@ -64,6 +67,22 @@ export class Upload {
 
   /** Sends the whole body to one node. @throws any error of the source */
   async send<T>(node: Endpoint, tryMs: number): Promise<Tried<T>> {
+    const tried = await this.#sendOnce<T>(node, tryMs);
+    if (tried.ok || tried.error.detail !== SEND_AGAIN_DETAIL || this.#wasAskedAgain) return tried;
+    this.#wasAskedAgain = true;
+    return this.#sendOnce(node, tryMs);
+  }
+
+  /** Offers to repeat only a file, and only to this machine, where that costs less than the node's copy. */
+  #announced({ url }: Endpoint): Record<string, string> {
+    const source = this.#source;
+    const bytes = source instanceof Uint8Array ? source.length : fileSizes.get(source);
+    if (bytes === undefined) return {};
+    const mayRepeat = fileSizes.has(source) && !this.#wasAskedAgain && isLoopback(`${new URL(url).hostname}:1`);
+    return { [BODY_BYTES_HEADER]: String(bytes), ...(mayRepeat && { [REPEATABLE_HEADER]: '1' }) };
+  }
+
+  async #sendOnce<T>(node: Endpoint, tryMs: number): Promise<Tried<T>> {
     const { url } = node;
     const { method = 'PUT', path, headers, signal, onRead } = this.#options;
     const stall = new StallTimer(signal);
@@ -71,14 +90,9 @@ export class Upload {
     const sourceErrors: unknown[] = [];
     try {
       stall.await(tryMs);
-      const bytes = this.#source instanceof Uint8Array ? this.#source.length : expectedSizes.get(this.#source);
       const options = {
         method,
-        headers: {
-          ...headers,
-          ...PROGRESS_HEADERS,
-          ...(bytes !== undefined && { [BODY_BYTES_HEADER]: String(bytes) }),
-        },
+        headers: { ...headers, ...PROGRESS_HEADERS, ...this.#announced(node) },
         signal: stall.signal,
       };
       const answer = await request(node, path, options, this.#chunks(node, stall, tryMs, sourceErrors), (rows) => {
@@ -93,7 +107,7 @@ export class Upload {
       if (thrown instanceof PolarisError) throw thrown;
       return this.#failed(noAnswer(thrown, url, !stall.isOver));
     } finally {
-      stall.pause();
+      stall.end();
     }
   }
 

@@ -26,7 +26,7 @@ interface BodyHeaders {
   readonly 'content-encoding'?: string | undefined;
 }
 
-interface BodyOptions extends Reading, Pick<FormatOptions, 'expected' | 'onWork' | 'onUsed'> {
+interface BodyOptions extends Reading, Pick<FormatOptions, 'expected' | 'isRepeatable' | 'onWork' | 'onUsed'> {
   readonly format: Format;
   readonly types: GivenTypes;
   readonly limits: TableLimits;
@@ -56,7 +56,7 @@ export async function readBody<T extends object>(
 }
 
 /** How a body becomes an Arrow file. This is plain data, which can be sent to a thread. */
-export interface Upload extends Pick<BodyOptions, 'expected' | 'limits' | 'spoolDir'> {
+export interface Upload extends Pick<BodyOptions, 'expected' | 'isRepeatable' | 'limits' | 'spoolDir'> {
   readonly headers: BodyHeaders;
   readonly reading: Omit<Reading, 'onWarnings' | 'onMissingKeys' | 'onLongLine'>;
   readonly types: string | null;

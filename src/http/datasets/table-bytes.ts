@@ -49,6 +49,7 @@ import type { Reading } from '../../data/text/as-written.ts';
 import { shapesOfFields } from '../../data/text/json-shapes.ts';
 import { SHOWN_AS_VALUES } from '../../protocol/api/media-types.ts';
 import type { TableReading } from '../../protocol/api/table-reading.ts';
+import { REPEATABLE_HEADER } from '../../protocol/api/upload-progress.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/context.ts';
 import type { GivenOut } from '../request/send-bytes.ts';
@@ -127,6 +128,7 @@ export async function takeIn(
     ...{ reading, limits, spoolDir, spoolName: randomUUID(), types: types ?? null, origins: origins ?? null },
     headers: { 'content-type': headers['content-type'], 'content-encoding': headers['content-encoding'] },
     expected: earlier === null ? undefined : shapesOfFields(earlier.schema.fields),
+    isRepeatable: headers[REPEATABLE_HEADER] !== undefined,
     // The reader of the format gets this option. Each batch is stored before the next one is read.
     lends: true,
   };
