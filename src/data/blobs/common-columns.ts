@@ -6,7 +6,6 @@
 
 import type { Field, RecordBatch, Schema } from 'apache-arrow';
 import type { BlobHash, SchemaHash } from '../../base/tables/handle.ts';
-import type { ArrowFile } from '../arrow/arrow-file.ts';
 import { fieldsOf } from '../arrow/column-type.ts';
 import { sameSchema } from '../arrow/table-schema.ts';
 import { reshaped, TableShape } from '../arrow/table-shape.ts';
@@ -19,6 +18,7 @@ import { withMixedValues } from '../rows/shown-columns.ts';
 import { isMixed } from '../rows/shown-fields.ts';
 import { BLOB_SOCKETS_MAX } from './blob-peers.ts';
 import type { BlobSource } from './replicated-blob-store.ts';
+import { notedColumns, type StoredColumns } from './stored-columns.ts';
 import { arrowFileOf } from './stored-table.ts';
 
 interface Stored {
@@ -89,9 +89,13 @@ function hasSameTypes(own: Schema, common: Schema): boolean {
   return sameSchema(own, common) && own.fields.every((field, at) => hasSameText(field, common.fields[at]!));
 }
 
-async function* footersOf(blobStore: BlobSource, all: readonly Stored[]): AsyncGenerator<ArrowFile> {
+async function* footersOf(blobStore: BlobSource, all: readonly Stored[]): AsyncGenerator<StoredColumns> {
+  const columnsOf = async ({ hash, bytes }: Stored): Promise<StoredColumns> => {
+    // Each output is opened, so that a missing one is an error before the response begins.
+    const blob = await blobStore.open(hash, bytes);
+    return notedColumns(hash) ?? arrowFileOf(blob);
+  };
   for (let at = 0, count = 1; at < all.length; at += count, count = FOOTERS_AT_ONCE) {
-    const files = all.slice(at, at + count).map(({ hash, bytes }) => blobStore.open(hash, bytes).then(arrowFileOf));
-    yield* await Promise.all(files);
+    yield* await Promise.all(all.slice(at, at + count).map(columnsOf));
   }
 }

@@ -20,6 +20,7 @@ import { openWithRetry } from './blob-retry.ts';
 import { LastBatches } from './last-batches.ts';
 import type { BlobSource, ReplicatedBlobStore } from './replicated-blob-store.ts';
 import type { BlobStore } from './store/blob-store.ts';
+import { noteColumns } from './stored-columns.ts';
 import { arrowFileOf } from './stored-table.ts';
 
 type BlobSink = Pick<ReplicatedBlobStore, 'store'>;
@@ -91,7 +92,9 @@ async function storeFile(blobStore: BlobSink, path: string, signal: AbortSignal)
     if ((await handle.stat()).mtimeMs !== before.mtimeMs)
       throw new PolarisError('BAD_ARROW', 'The output of the task changed while it was stored.');
   }
-  return await storeTable(blobStore, unchanged(), () => file);
+  const stored = await storeTable(blobStore, unchanged(), () => file);
+  noteColumns(stored.handle.hash, file);
+  return stored;
 }
 
 interface StoreRowsOptions {

@@ -3,9 +3,7 @@
  *
  * A cell may have a value for each order of day, month and year. Which one holds is a property of its column.
  */
-
 import type { DateOrder } from '../../../protocol/api/table-reading.ts';
-import { digitsAt } from '../cell-words.ts';
 
 export interface SpelledDate {
   /** Days since 1970 under each date order. At least one is set. */
@@ -142,17 +140,6 @@ export function isoSeconds(bytes: Uint8Array, from: number, to: number): number 
   ];
   if (!(isClock && hours < 24 && minutes < 60 && seconds < 60)) return Number.NaN;
   return days * DAY_SECONDS + (hours * 60 + minutes) * 60 + seconds;
-}
-
-/** Whether `isoSeconds` reads the ten bytes at this position as a date. That takes several times as long. */
-export function isIsoDate(view: DataView, from: number): boolean {
-  const middle = view.getInt32(from + 4, true);
-  if ((middle & 0xff0000ff) !== 0x2d00002d) return false;
-  const year = digitsAt(view, from, 4);
-  const month = digitsAt(view, from + 5, 2);
-  const day = digitsAt(view, from + 8, 2);
-  if (year < 0 || month < 1 || month > 12 || day < 1) return false;
-  return day <= MONTH_DAYS[month - 1]! || civilDays(year, month, day) !== undefined;
 }
 
 function twoDigits(bytes: Uint8Array, at: number): number {
