@@ -84,8 +84,8 @@ export class ConversionThread {
   /** @throws the PolarisError of the task, the reason of `fail`, or an Error if the thread has crashed */
   async receive(): Promise<Exclude<FromThread, { kind: 'refused' }>> {
     const message = await this.#link.receive();
+    this.#isFinished = message.kind === 'read' || message.kind === 'written' || message.kind === 'refused';
     if (message.kind === 'refused') throw new PolarisError(message.code, message.detail);
-    this.#isFinished = message.kind === 'read' || message.kind === 'written';
     return message;
   }
 

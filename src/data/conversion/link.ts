@@ -72,6 +72,7 @@ export class Link<Sent extends Message, Received extends Message> {
     let filled = 0;
     try {
       for await (const part of source) {
+        if (this.#failure !== null) throw this.#failure.thrown;
         if (left > 0) {
           left -= part.length;
           await this.send([part]);

@@ -10,6 +10,7 @@ import { batchOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, meaningField, type Reading } from './as-written.ts';
+import { shortInteger } from './cell-numbers.ts';
 import { type ChangedCell, lateRoundedError, paddedError } from './changed-cells.ts';
 import { ColumnProfile } from './column-profile.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
@@ -91,7 +92,12 @@ function addDigits(digits: DecimalColumns, column: ColumnKind, rows: CsvRows, at
   const { name, profile, asWritten, kind } = column;
   if (profile !== null || asWritten || kind === 'text' || kind === 'bool') return;
   const { bytes, bounds, width, count } = rows;
+  let integerMax = 0;
   for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    // A short integer has no more digits than a larger one, so it needs no string.
+    const size = Math.abs(shortInteger(bytes, bounds[bound]!, bounds[bound + 1]!));
+    if (size <= integerMax) continue;
+    if (size > 0) integerMax = 10 ** String(size).length - 1;
     const cell = bytes.toString('latin1', bounds[bound], bounds[bound + 1]);
     digits.add(name, cell.includes(',') ? cell.replaceAll('.', '').replace(',', '.') : cell);
   }

@@ -2,10 +2,11 @@
  * DateProfile: the type and the order of day, month and year that fit all dates of a column so far.
  */
 import { DATE_ORDERS, type DateOrder } from '../../protocol/api/table-reading.ts';
+import { digitsAt } from './cell-words.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
 import type { CsvRows } from './csv-records.ts';
 import { Conventions, type Fact, type PlacedCell } from './spelled/conventions.ts';
-import { ISO_DATE_LENGTH, isIsoDate, isoSeconds, type SpelledDate, spelledDate } from './spelled/dates.ts';
+import { ISO_DATE_LENGTH, isoSeconds, type SpelledDate, spelledDate } from './spelled/dates.ts';
 import type { CellType } from './text-cells.ts';
 import { dateText } from './value-text.ts';
 
@@ -51,10 +52,10 @@ export class DateProfile {
   }
 
   /** Fast path: returns true for an ISO date that cannot change the profile, without creating a string. */
-  skips({ bytes, view }: CsvRows, from: number, to: number): boolean {
+  skips(rows: CsvRows, from: number, to: number): boolean {
     if (this.#hasZone !== false) return false;
-    if (to - from === ISO_DATE_LENGTH) return isIsoDate(view, from);
-    return this.#hasTime && !Number.isNaN(isoSeconds(bytes, from, to));
+    if (to - from === ISO_DATE_LENGTH) return isIsoDate(rows, from);
+    return this.#hasTime && !Number.isNaN(isoSeconds(rows.bytes, from, to));
   }
 
   /** @returns why the cell contradicts earlier ones, or null. */
@@ -70,4 +71,13 @@ export class DateProfile {
     this.#hasTime ||= micros !== null;
     return null;
   }
+}
+
+/** Whether `isoSeconds` reads the ten bytes at this position as a date. That takes several times as long. */
+export function isIsoDate({ bytes, view }: Pick<CsvRows, 'bytes' | 'view'>, from: number): boolean {
+  const hasDashes = (view.getInt32(from + 4, true) & 0xff0000ff) === 0x2d00002d;
+  const month = digitsAt(view, from + 5, 2);
+  const day = digitsAt(view, from + 8, 2);
+  if (!hasDashes || digitsAt(view, from, 4) < 0 || month < 1 || month > 12 || day < 1) return false;
+  return day <= 28 || !Number.isNaN(isoSeconds(bytes, from, from + ISO_DATE_LENGTH));
 }
