@@ -1,5 +1,6 @@
 /** polaris dataset put with many files and with workbooks, pipes of CSV, and what put and show print. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import type { ClientRequest } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { PassThrough } from 'node:stream';
@@ -22,11 +23,13 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { COLUMNS_MAX } from '../../src/base/limits.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import type { SendOptions } from '../../src/client/stream-producer.ts';
+import { DirectAgent } from '../../src/client/transport/direct-agent.ts';
 import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
 import type { Value } from '../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
 import { writeParquet } from '../../src/data/parquet/parquet-writer.ts';
 import { TableSpellings } from '../../src/data/text/column-spelling.ts';
+import { REPEATABLE_HEADER } from '../../src/protocol/api/upload-progress.ts';
 import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { rowsOf, workbookOf } from '../data/xlsx/workbooks.ts';
 import { type Ran, run } from './fake-io.ts';
@@ -392,4 +395,19 @@ describe('columns', () => {
       stderr: expect.stringContaining('no copy'),
     });
   });
+});
+
+test('a file whose last row changes a type is sent again, and only then', async () => {
+  const rows = `id\n${'1\n'.repeat(50_000)}`;
+  using requests = vi.spyOn(
+    DirectAgent.prototype as unknown as { addRequest(sent: ClientRequest): void },
+    'addRequest',
+  );
+  const offers = () =>
+    requests.mock.calls.flatMap(([sent]) => (sent.method === 'PUT' ? [sent.hasHeader(REPEATABLE_HEADER)] : []));
+  await polaris('dataset put once @/rows.csv', { 'rows.csv': rows });
+  expect(offers()).toEqual([true]);
+  const { stdout } = await polaris('dataset put twice @/rows.csv -o json', { 'rows.csv': `${rows}0.5\n` });
+  expect(offers()).toEqual([true, true, false]);
+  expect(JSON.parse(stdout)).toMatchObject({ handle: { rows: 50_001 }, columns: [{ name: 'id', type: 'float64' }] });
 });

@@ -108,3 +108,12 @@ test('line ends are counted at any position, beside any byte, and not within quo
   for (const piece of ['head\n"a\n', 'b\nc\nd\n', '"\n', lines]) check.add(Buffer.from(piece));
   expect(check.missing()).toBe(`${others.length + 1} of 1000 rows arrived`);
 });
+
+test('lines are counted in long chunks at any position of their buffer', () => {
+  const body = Buffer.from(`id\n${'\n'.repeat(600)}${'Ê\x0b1\n'.repeat(400)}`);
+  for (let cut = 0; cut < 9; cut++) {
+    const check = new EndCheck(MEDIA_TYPES.csv, 1_001);
+    for (const chunk of [body.subarray(0, cut), body.subarray(cut, 900), body.subarray(900)]) check.add(chunk);
+    expect(check.missing()).toBe('1000 of 1001 rows arrived');
+  }
+});

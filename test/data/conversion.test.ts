@@ -147,6 +147,30 @@ test('an error in the first rows is reported while the body stalls', async () =>
   expect(outcome).toEqual({ error: expect.stringContaining('Line 3') });
 });
 
+const CSV_UPLOAD: Upload = { ...UPLOAD, headers: { 'content-type': 'text/csv' }, reading: {}, ...{ lends: true } };
+/** Has 12 MB, so that the memory of its pieces is used again. Some of them end inside a character. */
+const csvOf = (last: string): ByteSource => {
+  const rows = Array.from({ length: 12_000 }, (_, id) => `${id},${'€'.repeat(330 + (id % 7))}\n`);
+  return inPieces(Buffer.from(`id,text\n${rows.join('')}${last}`), 60_000);
+};
+const announced: typeof convertUpload = (upload, body, store) =>
+  readUpload(upload, body, store, { bodyBytes: LARGE_CONVERSION_BYTES });
+
+test.each([
+  ['with one type', '', false],
+  ['with one type and without a copy', '', true],
+  ['with a late type', '0.5,a\n', false],
+])('a thread reads announced CSV %s as the main thread does', async (_, last, isRepeatable) => {
+  const expected = await outcomeOf(convertUpload, csvOf(last), CSV_UPLOAD);
+  expect(expected).toHaveProperty('rows');
+  expect(await outcomeOf(announced, csvOf(last), { ...CSV_UPLOAD, isRepeatable })).toEqual(expected);
+});
+
+test('a body that is announced as large goes to a thread at once', async () => {
+  const outcome = await outcomeOf(announced, sourceOf(Buffer.from('id\n1\n')), CSV_UPLOAD);
+  expect([outcome, orders.mock.calls.length]).toMatchObject([{ rows: 1 }, 1]);
+});
+
 test('a small table needs no thread', async () => {
   expect(await outcomeOf(anywhere, sourceOf(Buffer.from('{"id":1}')))).toMatchObject({ rows: 1 });
   expect(orders).not.toHaveBeenCalled();

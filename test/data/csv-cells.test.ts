@@ -1,10 +1,12 @@
 /**
  * CSV cells that are written straight from the buffers of a column.
  */
-import { Int32, Int64, LargeUtf8, type RecordBatch, Uint32, Uint64, Utf8 } from 'apache-arrow';
+import { Float64, Int32, Int64, LargeUtf8, type RecordBatch, Schema, Uint32, Uint64, Utf8 } from 'apache-arrow';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KIB } from '../../src/base/units.ts';
+import { batchOf } from '../../src/data/arrow/column-builder.ts';
+import { fieldOf } from '../../src/data/text/as-written.ts';
 import type { CsvStyle } from '../../src/data/text/csv-style.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
 import { batchesOf, bytesOfAll, collect, tableOf } from './arbitrary.ts';
@@ -53,4 +55,14 @@ test('pieces stay valid after later ones are written', async () => {
   const pieces = await collect(writeCsv(batchesOf(tableOf({ text: { type: new Utf8(), values } }).batch), {}, false));
   expect(pieces.length).toBeGreaterThan(1);
   expect(String(Buffer.concat(pieces))).toBe(`${values.join('\n')}\n`);
+});
+
+test('integers of each length keep their digits, also as floats that are written as they were read', async () => {
+  const values = Array.from(
+    { length: 30_000 },
+    (_, at) => (at % 2 === 0 ? 1 : -1) * Math.floor(at < 20_002 ? at / 2 : 1.0012 ** at),
+  );
+  const { batch } = tableOf({ x: { type: new Float64(), values } });
+  const marked = batchOf(new Schema([fieldOf('x', new Float64(), true)]), batch.data.children);
+  expect(String(await written(marked))).toBe(`${values.join('\n')}\n`);
 });

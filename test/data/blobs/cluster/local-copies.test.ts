@@ -201,6 +201,23 @@ describe('a large download', () => {
     await expectSame(text, parts, accept);
   });
 
+  test('as CSV has whole numbers without a point, unless another output has fractions', async () => {
+    const rowOf = (half: number) => (id: number) => ({
+      id: id % 9 === 0 ? null : (id - 3_000) * 7 ** (id % 14),
+      share: id + half,
+      text: cellOf('c', id),
+    });
+    const [one, other] = [await output(3_000, rowOf(0)), await output(6_000, rowOf(0))];
+    for (const parts of [
+      [one, other],
+      [one, other, await output(3_000, rowOf(0.5))],
+    ] as const) {
+      const { text, areLocal } = await download(0, parts, MEDIA_TYPES.csv);
+      expect(new Set(areLocal)).toEqual(new Set([true]));
+      await expectSame(text, parts, MEDIA_TYPES.csv);
+    }
+  });
+
   test('has the right rows if the copy is damaged, which the node then removes', async () => {
     const handle = await stored('download');
     await damage(handle, 7 * MIB + 500);
