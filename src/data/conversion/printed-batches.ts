@@ -56,6 +56,9 @@ function isWholeFloat(field: Field): boolean {
 }
 
 function areSafe(values: Float64Array, length: number): boolean {
-  for (let row = 0; row < length; row++) if (!Number.isSafeInteger(values[row])) return false;
+  for (let row = 0; row < length; row++) {
+    const value = values[row]!;
+    if ((value | 0) !== value && !Number.isSafeInteger(value)) return false;
+  }
   return true;
 }
