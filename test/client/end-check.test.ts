@@ -110,7 +110,7 @@ test('line ends are counted at any position, beside any byte, and not within quo
 });
 
 test('lines are counted in long chunks at any position of their buffer', () => {
-  const body = Buffer.from(`id\n${'\n'.repeat(600)}${'Ê\x0b1\n'.repeat(400)}`);
+  const body = Buffer.from(`${'i'.repeat(600)}\n${'\n'.repeat(600)}${'Ê\x0b1\n'.repeat(400)}`);
   for (let cut = 0; cut < 9; cut++) {
     const check = new EndCheck(MEDIA_TYPES.csv, 1_001);
     for (const chunk of [body.subarray(0, cut), body.subarray(cut, 900), body.subarray(900)]) check.add(chunk);
