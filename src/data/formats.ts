@@ -13,8 +13,6 @@ import { type ArrowLayout, peekLayout } from './arrow/arrow-layout.ts';
 import { readArrowStream, writeArrowStream } from './arrow/arrow-stream.ts';
 import type { BatchSource, ByteSource } from './arrow/sources.ts';
 import { isKnownCharset } from './decode-text.ts';
-import { readParquet } from './parquet/parquet-reader.ts';
-import { writeParquet } from './parquet/parquet-writer.ts';
 import { withKeyLists } from './rows/key-lists.ts';
 import { spool } from './spool.ts';
 import type { Reading } from './text/as-written.ts';
@@ -33,8 +31,10 @@ export interface FormatOptions extends XlsxOptions {
   readonly expected?: JsonShapes | undefined;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
   readonly charset?: string | null;
-  /** The caller needs a batch only until it requests the next one. */
-  readonly lends?: boolean;
+  /** Whether the sender would send the table again. */
+  readonly isRepeatable?: boolean | undefined;
+  /** Called with pieces of the source whose memory is no longer needed. Only the reader of CSV knows that. */
+  readonly onUsed?: ((piece: Uint8Array) => void) | undefined;
 }
 
 export interface Format {
@@ -51,8 +51,8 @@ export interface Format {
   readonly infer?: (source: ByteSource, options: FormatOptions) => Promise<(source: ByteSource) => BatchSource>;
   /** Null for a format that can only be read. */
   readonly write: ((batches: BatchSource) => ByteSource) | null;
-  /** For text: writes further rows, whose bytes continue those of `write`. */
-  readonly writeMore?: (batches: BatchSource) => ByteSource;
+  /** For text: writes some of the rows, whose bytes continue those of the section before. It may lend its chunks. */
+  readonly writeSection?: (batches: BatchSource, isFirst: boolean) => ByteSource;
 }
 
 const ARROW: Format = {
@@ -72,7 +72,7 @@ const CSV: Format = {
     return (again) => readCsv(again, options.types, kinds, options.onChanged, options);
   },
   write: writeCsv,
-  writeMore: (batches) => writeCsv(batches, {}, false),
+  writeSection: (batches, isFirst) => writeCsv(batches, {}, isFirst, true),
 };
 
 export const FORMATS: readonly Format[] = [
@@ -89,7 +89,7 @@ export const FORMATS: readonly Format[] = [
     ...CSV,
     mediaTypes: [TSV_TYPE],
     write: (batches) => writeCsv(batches, { separator: '\t' }),
-    writeMore: (batches) => writeCsv(batches, { separator: '\t' }, false),
+    writeSection: (batches, isFirst) => writeCsv(batches, { separator: '\t' }, isFirst, true),
   },
   {
     name: 'jsonl',
@@ -101,16 +101,20 @@ export const FORMATS: readonly Format[] = [
       return (again) => readJsonLines(again, options.types, shapes, options, withKeyLists);
     },
     write: writeJsonLines,
-    writeMore: writeJsonLines,
+    writeSection: (batches) => writeJsonLines(batches),
   },
   {
     name: 'parquet',
     mediaTypes: ['application/vnd.apache.parquet', 'application/x-parquet'],
     async *read(source, { spoolPath, spoolBytesMax, asWritten }) {
       await using file = await spool(source, spoolPath, spoolBytesMax);
+      const { readParquet } = await import('./parquet/parquet-reader.ts');
       yield* readParquet(file.read, file.bytes, asWritten);
     },
-    write: writeParquet,
+    async *write(batches) {
+      const { writeParquet } = await import('./parquet/parquet-writer.ts');
+      yield* writeParquet(batches);
+    },
   },
   { name: 'text', mediaTypes: ['text/plain'], isText: true, read: readText, write: null },
   {

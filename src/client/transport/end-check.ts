@@ -9,6 +9,7 @@ import { END_MARK } from '../../protocol/api/end-mark.ts';
 import { MEDIA_TYPES, TSV_TYPE } from '../../protocol/api/media-types.ts';
 
 const LINE_FEED = 0x0a;
+const QUOTE = 0x22;
 
 /** The last bytes of complete files, as Latin-1. */
 const END_MARKS: { readonly [mediaType: string]: string } = {
@@ -44,7 +45,7 @@ export class EndCheck {
       this.#tail = Buffer.concat([this.#tail, bytes.subarray(-MARK_BYTES_MAX)]).subarray(-MARK_BYTES_MAX);
     }
     if (!this.#isText) return;
-    this.#countLines(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'));
+    this.#countLines(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
     if (bytes.length > 0) this.#isInLine = this.#isQuoted || bytes.at(-1) !== LINE_FEED;
   }
 
@@ -61,12 +62,17 @@ export class EndCheck {
     return this.#isInLine ? 'its last line is incomplete' : null;
   }
 
+  #countLines(bytes: Buffer): void {
+    if (this.#isCsv && bytes.includes(QUOTE)) this.#countUnquoted(bytes.toString('latin1'));
+    else if (!this.#isQuoted) this.#lines += lineFeedsIn(bytes);
+  }
+
   /** Searching a string is several times faster than a loop over the bytes, and needs no time to warm up. */
-  #countLines(text: string): void {
+  #countUnquoted(text: string): void {
     let lineFeed = text.indexOf('\n');
     for (let at = 0; at < text.length; ) {
-      // Only cells of CSV contain line ends. A doubled quote inside a cell closes and opens it again.
-      const quote = this.#isCsv ? text.indexOf('"', at) : -1;
+      // A doubled quote inside a cell closes and opens it again.
+      const quote = text.indexOf('"', at);
       const end = quote < 0 ? text.length : quote;
       for (; lineFeed >= 0 && lineFeed < end; lineFeed = text.indexOf('\n', lineFeed + 1)) {
         if (!this.#isQuoted) this.#lines++;
@@ -75,6 +81,31 @@ export class EndCheck {
       at = end + 1;
     }
   }
+}
+
+/** Counts the aligned middle in words, without a branch per line. */
+function lineFeedsIn(bytes: Buffer): number {
+  const start = Math.min(bytes.length, -bytes.byteOffset & 3);
+  const wordCount = (bytes.length - start) >> 2;
+  let count = wordCount === 0 ? 0 : lineFeedsOfWords(new Int32Array(bytes.buffer, bytes.byteOffset + start, wordCount));
+  for (let at = 0; at < start; at++) if (bytes[at] === LINE_FEED) count++;
+  for (let at = start + 4 * wordCount; at < bytes.length; at++) if (bytes[at] === LINE_FEED) count++;
+  return count;
+}
+
+function lineFeedsOfWords(words: Int32Array): number {
+  const length = words.length | 0;
+  let others = 0;
+  for (let at = 0; at < length; ) {
+    // Each byte of `sums` counts the bytes that are no line feed. Those of 63 words fit the one byte of their total.
+    let sums = 0;
+    for (const end = Math.min(length, at + 63); at < end; at++) {
+      const word = words[at]!;
+      sums = (sums + ((((((word & 0x7f7f7f7f) ^ 0x0a0a0a0a) + 0x7f7f7f7f) | word) >>> 7) & 0x01010101)) | 0;
+    }
+    others += Math.imul(sums, 0x01010101) >>> 24;
+  }
+  return 4 * length - others;
 }
 
 /** Removes END_MARK from a response to which the node appends it. */

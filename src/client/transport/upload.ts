@@ -1,17 +1,24 @@
 /**
  * Uploads a body, again for each retry if its source allows it. A chunk is read from the source only when the socket
- * can take it, so at most one is in memory. The wait for the node starts again whenever it reports progress.
+ * has taken the last one, so the source may lend its chunks. The wait for the node starts again whenever it reports progress.
  */
 
 import type { RequestOptions } from 'node:http';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import { PolarisError } from '../../base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
+import { isLoopback } from '../../base/text/address.ts';
 import { whenConnected } from '../../base/tls/connected.ts';
 import { endWithPeer } from '../../base/tls/silent-peer.ts';
 import { KIB } from '../../base/units.ts';
-import { COPY_BYTES_PER_MS, PROGRESS_HEADERS, READ_ROWS_HEADER } from '../../protocol/api/upload-progress.ts';
+import { sendChunks } from '../../data/send-chunks.ts';
+import {
+  BODY_BYTES_HEADER,
+  COPY_BYTES_PER_MS,
+  PROGRESS_HEADERS,
+  READ_ROWS_HEADER,
+  REPEATABLE_HEADER,
+  SEND_AGAIN_DETAIL,
+} from '../../protocol/api/upload-progress.ts';
 import { noAnswer, type Tried } from './answers.ts';
 import type { Endpoint } from './endpoint.ts';
 import { type Answer, answerOf, ask, jsonIn, openRequest } from './exchange.ts';
@@ -24,6 +31,14 @@ const CLIENT_STORE_BYTES_PER_MS = (128 * KIB) / 1_000;
 
 /** Bytes, a function that returns a new stream for each attempt, or a stream, which can be sent only once. */
 export type DataSource = Uint8Array | (() => AsyncIterable<Uint8Array>) | AsyncIterable<Uint8Array>;
+
+const fileSizes = new WeakMap<DataSource, number>();
+
+/** Marks a source as a file that has this size for now, and returns it. */
+export function asFile(source: () => AsyncIterable<Uint8Array>, bytes: number): DataSource {
+  fileSizes.set(source, bytes);
+  return source;
+}
 
 export interface UploadOptions {
   /** PUT by default. */
@@ -43,6 +58,7 @@ export class Upload {
   readonly #source: DataSource;
   readonly #options: UploadOptions;
   #isTaken = false;
+  #wasAskedAgain = false;
 
   constructor(source: DataSource, options: UploadOptions) {
     this.#source = source;
@@ -51,6 +67,22 @@ export class Upload {
 
   /** Sends the whole body to one node. @throws any error of the source */
   async send<T>(node: Endpoint, tryMs: number): Promise<Tried<T>> {
+    const tried = await this.#sendOnce<T>(node, tryMs);
+    if (tried.ok || tried.error.detail !== SEND_AGAIN_DETAIL || this.#wasAskedAgain) return tried;
+    this.#wasAskedAgain = true;
+    return this.#sendOnce(node, tryMs);
+  }
+
+  /** Offers to repeat only a file, and only to this machine, where that costs less than the node's copy. */
+  #announced({ url }: Endpoint): Record<string, string> {
+    const source = this.#source;
+    const bytes = source instanceof Uint8Array ? source.length : fileSizes.get(source);
+    if (bytes === undefined) return {};
+    const mayRepeat = fileSizes.has(source) && !this.#wasAskedAgain && isLoopback(`${new URL(url).hostname}:1`);
+    return { [BODY_BYTES_HEADER]: String(bytes), ...(mayRepeat && { [REPEATABLE_HEADER]: '1' }) };
+  }
+
+  async #sendOnce<T>(node: Endpoint, tryMs: number): Promise<Tried<T>> {
     const { url } = node;
     const { method = 'PUT', path, headers, signal, onRead } = this.#options;
     const stall = new StallTimer(signal);
@@ -60,7 +92,7 @@ export class Upload {
       stall.await(tryMs);
       const options = {
         method,
-        headers: { ...headers, ...PROGRESS_HEADERS },
+        headers: { ...headers, ...PROGRESS_HEADERS, ...this.#announced(node) },
         signal: stall.signal,
       };
       const answer = await request(node, path, options, this.#chunks(node, stall, tryMs, sourceErrors), (rows) => {
@@ -75,7 +107,7 @@ export class Upload {
       if (thrown instanceof PolarisError) throw thrown;
       return this.#failed(noAnswer(thrown, url, !stall.isOver));
     } finally {
-      stall.pause();
+      stall.end();
     }
   }
 
@@ -166,7 +198,7 @@ function request(
       const read = answerOf(response).then(resolve, reject);
       if (!outgoing.writableFinished) void read.then(() => outgoing.destroy());
     });
-    const begin = (): void => void pipeline(Readable.from(body, { objectMode: false }), outgoing).catch(fail);
+    const begin = (): void => void sendChunks(outgoing, body).catch(fail);
     // Start reading only once connected, so that a failed connection leaves a one-shot source intact.
     outgoing.once('socket', (socket) => whenConnected(socket, begin));
   });
