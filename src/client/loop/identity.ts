@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { orNull } from '../../base/failures/or-null.ts';
 import { hasCredentialName, isCredential, keyModeOf, NO_MODE } from '../../base/text/credentials.ts';
+import { builtinVariables } from './builtins.ts';
 import { pathOfScript, sourceOf } from './closure.ts';
 import { classNameOf, Digester, digestOf, fieldsOf, isPlainObject } from './digests.ts';
 import { normalize } from './normalized.ts';
@@ -37,7 +38,7 @@ export type Identity = Pick<
   OpenCall,
   'title' | 'text' | 'file' | 'values' | 'code' | 'objects' | 'variables' | 'paths' | 'settings'
 > &
-  Required<Pick<OpenCall, 'normalized' | 'fields' | 'keyModes' | 'unreadPaths'>>;
+  Required<Pick<OpenCall, 'builtins' | 'normalized' | 'fields' | 'keyModes' | 'unreadPaths'>>;
 
 /** Returns the place from which this function was called. */
 export function callerOf(called: (...args: never[]) => unknown): CallSite | null {
@@ -90,6 +91,7 @@ export function identityOf(
     objects: [...reach.objects].map(numberOf).join(),
     // The node compares only the start of each digest, and the line of a number is the number itself.
     variables: Object.fromEntries(digests.map(([name, line]) => [name, line.startsWith('n') ? digestOf(line) : line])),
+    builtins: builtinVariables(reach, source ?? ''),
     settings,
     paths,
     unreadPaths: paths.filter((path) => !read.has(path)),

@@ -56,6 +56,8 @@ export interface OpenCall extends CallIdentity {
   readonly settings: { readonly [name: string]: unknown };
   /** The generators of random numbers, as `NAME#STATE`. A seeded one has the same state in each run. */
   readonly generators?: readonly string[];
+  /** The `variables` that are modules or functions of Node.js. */
+  readonly builtins?: readonly string[];
   /** Absent if the script could not inspect its function. */
   readonly normalized?: Normalized;
   /**

@@ -15,7 +15,7 @@ import type { Normalized } from '../../client/loop/normalized.ts';
 import type { OpenCall } from '../../client/loop/protocol.ts';
 import type { ScratchRecord } from '../model/scratch.ts';
 import { VolatileUse } from '../versions/volatile-use.ts';
-import { type Described, differingValues } from './differences.ts';
+import { changedVariables, type Described, differingValues } from './differences.ts';
 import { rootFolder } from './local-paths.ts';
 import { differingSettings } from './settings.ts';
 
@@ -69,10 +69,11 @@ export function normalizedRecord(normalized: Normalized | undefined): Normalized
 
 /** Gives the new call's digests to the earlier calls that are equivalent to it. @param fresh describes the new call */
 export function alignRecords<Recorded extends Comparable & { readonly isUsed: boolean }>(
-  records: readonly Recorded[],
+  stored: readonly Recorded[],
   fresh: Comparable,
-  { name, program }: Pick<OpenCall, 'name' | 'program'>,
+  { name, program, builtins = [] }: Pick<OpenCall, 'name' | 'program' | 'builtins'>,
 ): Recorded[] {
+  const records = stored.map((one) => withBuiltinsOf(fresh, one, builtins));
   const related = records.filter(({ title }) => title === fresh.title);
   const unused = related.filter(({ isUsed }) => !isUsed);
   const bound = (name === null ? unused : related).filter(({ values }) => values === fresh.values);
@@ -89,6 +90,22 @@ export function alignRecords<Recorded extends Comparable & { readonly isUsed: bo
     const isOfSweep = swept.has(one.rows) && one.code !== fresh.code;
     return candidates.has(one) && !isOfSweep ? aligned(one, fresh, mayRenew) : one;
   });
+}
+
+/** Gives an earlier call the new one's digests if only the source of Node.js differs. */
+function withBuiltinsOf<Recorded extends Comparable>(
+  fresh: Comparable,
+  recorded: Recorded,
+  builtins: readonly string[],
+): Recorded {
+  const changed = changedVariables(recorded, fresh);
+  if (changed.length === 0 || !changed.every((name) => builtins.includes(name))) return recorded;
+  const [before, now] = [recorded, fresh].map(({ title, text, file, values, variables, fields = {} }) => {
+    const others = Object.entries(fields).filter(([name]) => !builtins.includes(name.split('.')[0]!));
+    return JSON.stringify([title, text, file, values, Object.keys(variables).sort(), recorded.fields && others.sort()]);
+  });
+  const { code, variables, fields } = fresh;
+  return before === now ? { ...recorded, code, variables, fields } : recorded;
 }
 
 /** Returns the `usedValues` of a call that keeps earlier answers, including values that were not searched for then. */

@@ -7,6 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { JOB_IDS, SCRATCH_FOLDERS } from '../../../src/base/system/assigned-variables.ts';
 import { PACKAGE_DIR } from '../../../src/base/system/package.ts';
 import { isCredential, isOtherMode, keyModeOf } from '../../../src/base/text/credentials.ts';
+import { builtinVariables } from '../../../src/client/loop/builtins.ts';
 import { identityOf } from '../../../src/client/loop/identity.ts';
 import { Masker } from '../../../src/client/loop/masker.ts';
 import { Mutations } from '../../../src/client/loop/mutations.ts';
@@ -263,4 +264,11 @@ test('the stored part of a digest tells apart numbers that begin with the same d
   };
   expect(storedOf(1_000)).toBe(storedOf(1_000));
   expect(storedOf(1_000)).not.toBe(storedOf(10_000));
+});
+
+test('only the modules of Node.js that a file imports, and their functions, count as built in', () => {
+  const [fs, read, own] = [process.getBuiltinModule('fs'), readFileSync, { read: readFileSync, rate: 2 }];
+  const reach = new Reach(() => [fs, read, own]);
+  expect(builtinVariables(reach, "import fs from 'node:fs'; import pg from 'pg';")).toEqual(['fs', 'read']);
+  expect(builtinVariables(reach, "const path = require('path');")).toEqual([]);
 });

@@ -55,6 +55,22 @@ function codesFor(call: Recorded, records: readonly Recorded[], program: OpenCal
     .join();
 }
 
+test('a record gets the digests of a call if only the source of Node.js differs', () => {
+  const described = { variables: { read: 'h20', rate: 'h1', helper: 'h1' }, fields: { rate: 'a' }, file: 'f' };
+  const earlier = recordOf('old', { code: 'old' }, described);
+  const codeWith = (changes: object, builtins = ['read']) => {
+    const variables = { ...described.variables, read: 'h24' };
+    const call = recordOf('new', { code: 'new' }, { ...described, variables, ...changes });
+    return alignRecords([earlier], call, { name: null, program: 'script', builtins })[0]!.code;
+  };
+  expect(codeWith({})).toBe('new');
+  expect(codeWith({}, [])).toBe('old');
+  expect(codeWith({ file: 'edited' })).toBe('old');
+  expect(codeWith({ fields: { rate: 'b' } })).toBe('old');
+  expect(codeWith({ variables: { read: 'h24', rate: 'h1', helper: 'h2' } })).toBe('old');
+  expect(codeWith({ variables: { read: 'h24', rate: 'h1', helper: 'h1', more: 'h1' } })).toBe('old');
+});
+
 test('a record gets the digests of a call only if they differ in unread fields alone', () => {
   const client = (url: string) => ({ settings: settingDigests({ 'client.url': url }) });
   expect(codesFor(recordOf('b'), [recordOf('a', {}, FINISHED)])).toBe('b');
