@@ -64,7 +64,7 @@ test('the result is that of one process, although a worker and a voter are kille
     start: 0,
     end: POINTS,
     // One task for each slot, which stays in progress until both nodes are killed.
-    metadata: { intervalMs: 30, gate },
+    metadata: { intervalMs: 30, gate, taskSize: POINTS / 5 },
     options: { commitEvery: 10, taskSize: POINTS / 5, ...UNSPLIT },
   });
   for (const lost of ['w1', victim]) {

@@ -2,7 +2,7 @@
 /**
  * Poison points: they are isolated by splitting failed ranges, and after the repair a retry runs only them.
  *
- * A failed program may have started its complete task. Code that throws has started one point. If the job host was
+ * A failed program may have started its complete task. Code that throws has started the points of its call. If the job host was
  * killed, the started points are unknown, so the complete commit window is split.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -93,16 +93,14 @@ async function expectPointsIsolated(fixture: ClusterFixture): Promise<void> {
     { start: KILLING, end: KILLING + 1, error: 'job host was killed by SIGKILL', attempts: MAX_ATTEMPTS },
   ]);
   const attempts = attemptsIn(ran);
-  // The point that threw is known exactly, so no other point ran again.
-  expect(executions(attempts, 0, TASK_SIZE)).toBe(TASK_SIZE + MAX_ATTEMPTS - 1);
+  // Only the call of `work` that threw ran again, and a call has at most half a window.
+  expect(executions(attempts, 0, TASK_SIZE)).toBeLessThan(TASK_SIZE + MAX_ATTEMPTS + COMMIT_EVERY / 2);
   const kills = attempts.filter(({ end }) => end === KILLING + 1).length;
   const repeated = executions(attempts, 0, CODE_POINTS) - kills - MAX_ATTEMPTS - (CODE_POINTS - 2);
   report(`${kills} job hosts killed, ${repeated} other points repeated`);
   expect(repeated).toBeLessThanOrEqual(COMMIT_EVERY * (MAX_ATTEMPTS + 1));
-  // Only the commit window was split, and never the part of the task after it.
-  const untouched = attempts.filter(({ first, end }) => first > KILLING && end === 3 * TASK_SIZE);
-  expect(untouched).toHaveLength(1);
-  expect(untouched[0]?.first).toBeLessThanOrEqual(KILLING + COMMIT_EVERY);
+  // Only the commit window was split, so the part of the task after it ran once.
+  expect(executions(attempts, KILLING + COMMIT_EVERY, 3 * TASK_SIZE)).toBe(3 * TASK_SIZE - KILLING - COMMIT_EVERY);
 
   writeFileSync(repaired, '');
   expect(await fixture.polaris(['job', 'retry', id])).toMatchObject({ exit: 0 });

@@ -347,7 +347,7 @@ assert sum(polaris.result_stream(id, rows=3), []) == polaris.result(id) != []
 command = ["sh", "-c", "echo $0; test $0 = 0", "{row.n}"]
 polaris.store("two", {"n": [0, 1]})
 id = polaris.wait(polaris.submit("exec", input="two", metadata={"command": command, "perPoint": True, "stdout": "bytes"}, options={"maxAttempts": 1})["id"])["id"]
-assert "not complete" in refusal(list, polaris.result_stream(id))
+assert "partial" in refusal(list, polaris.result_stream(id)), refusal(list, polaris.result_stream(id))
 assert [len(batch) for batch in polaris.result_stream(id, partial=True)] == [1]`);
 });
 

@@ -115,7 +115,8 @@ const REQUIREMENTS = {
   'second account': {
     isMet: () =>
       process.platform === 'linux' &&
-      works(...AS_NOBODY, process.execPath, '-e', `require(${JSON.stringify(MANIFEST)})`),
+      // setpriv itself can still start a program that only root can reach.
+      works(...AS_NOBODY, 'env', process.execPath, '-e', `require(${JSON.stringify(MANIFEST)})`),
     hint: 'as root on Linux, with setpriv, and a Node.js and a clone that `nobody` can read',
   },
   'process list': { isMet: canSeeOthers, hint: 'a /proc or a ps that shows other processes' },

@@ -125,7 +125,7 @@ test.for(Object.entries(READERS))(
     expect([equal.exit, equal.stdout.match(/new/g)?.length]).toEqual([0, 4]);
     expect(equal.stderr).not.toContain('has changed');
     write('settings', 'newer');
-    expect((await run(words).ended).stderr).toContain('settings, which the function has read, has changed');
+    expect((await run(words).ended).stdout.match(/newer/g)).toHaveLength(4);
   },
 );
 
