@@ -43,8 +43,8 @@ test.each(
       ['imports of the packages of the worker', { 'index.js': ARROW + ORDERS }],
       ['TypeScript with a script that imports them', { 'index.ts': "export * from './a.js';", 'a.js': ARROW + ORDERS }],
       [
-        'an import without an extension, in a CommonJS package',
-        { 'index.js': "export * from './a';", 'a.js': ORDERS, 'package.json': '{"type":"commonjs"}' },
+        'TypeScript with an import without an extension, in a CommonJS package',
+        { 'index.ts': "export * from './a';", 'a.ts': ORDERS, 'package.json': '{"type":"commonjs"}' },
       ],
       [
         'CommonJS that reads a file beside it',
