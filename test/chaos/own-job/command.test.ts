@@ -78,14 +78,6 @@ export class Master {
   finish() { return { hit: this.hit ?? -1 }; }
 }`;
 const MISTAKES = [
-  {
-    mistake: 'a restore that counts twice',
-    source: withMaster(
-      '{ value: this.sum, count: this.count }',
-      'this.sum = row.value; this.collect([row]); this.count = row.count;',
-    ),
-    rule: 'counts nothing twice',
-  },
   { mistake: 'a state that omits a field', source: OMITTING, rule: 'state() returns every field' },
   {
     mistake: 'a Client that keeps rows across acknowledged points',
@@ -111,6 +103,18 @@ test('a search whose state omits its hit fails', nightly(), async () => {
   expect(ran.stdout).toContain('Only in the chaos run, 1 row:\n  { hit: -1 }\n');
   expect(ran.stdout).toContain('The Master ended the job early.');
   expect(ran.stderr).toContain('state() returns every field');
+});
+
+test('a restore that counts twice pauses the job, which fails the test', nightly(), async () => {
+  const ran = await chaos(
+    OWN,
+    withMaster(
+      '{ value: this.sum, count: this.count }',
+      'this.sum = row.value; this.collect([row]); this.count = row.count;',
+    ),
+  );
+  expect(ran, ran.stderr).toMatchObject({ exit: 1, rows: [{ missing: 0, result: 'not compared' }] });
+  expect(ran.stderr).toContain('its Master did not get its state back');
 });
 
 describe.concurrent.each(MISTAKES)('$mistake', ({ source, rule }) => {
