@@ -41,6 +41,8 @@ export function adapt(root: string, present: string): void {
   // A process needs the address of the cluster in place of its client.
   const withUrl = '{ client, environment: { POLARIS_URL } }';
   replace(root, 'test/cluster/sent-code.test.ts', /(?<=run\(\w+, )\{ client \}/g, withUrl);
+  // This imitation of a node omits a field that the release's own nodes send.
+  replace(root, 'test/client/python-scripted-node.ts', "name: 'any',", "name: 'any', namespace: 'default',");
   // A report may gain fields, but must lose none.
   const keys = 'Object.keys(rowWith()).sort()';
   replace(root, 'test/chaos/runs.test.ts', keys, `expect.arrayContaining(${keys})`);
