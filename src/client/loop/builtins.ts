@@ -6,14 +6,23 @@ import { builtinModules } from 'node:module';
 import { fieldsOf } from './digests.ts';
 import type { Reach } from './reach.ts';
 
-/** @param source the calling file. Only the modules that it names are searched, since the others may not be loaded. */
+/** Captures the names that an import binds, and its module. */
+const IMPORT = /(?:import|const) ([\w$\s,{}*:]{1,1000}?)\s*(?:from |= require\()['"](?:node:)?([\w/]+)['"]/g;
+
+/**
+ * Only imported names count, since another variable may hold one function of Node.js now, and another one next time.
+ * @param source the calling file
+ */
 export function builtinVariables({ variables }: Reach, source: string): string[] {
-  const named = Array.from(source.matchAll(/(?:from |require\()['"](?:node:)?([\w/]+)['"]/g), ([, name]) => name!);
-  const modules = named.flatMap((name) => (builtinModules.includes(name) ? [process.getBuiltinModule(name)!] : []));
+  const imports = [...source.matchAll(IMPORT)].filter(([, , name]) => builtinModules.includes(name!));
+  const imported = new Set(imports.flatMap(([, names]) => names!.split(/[^\w$]+/)));
+  const modules = imports.map(([, , name]) => process.getBuiltinModule(name!)!);
   const functions = modules.flatMap(fieldsOf).filter((value) => typeof value === 'function');
   const builtins = new Set<unknown>([...modules, ...functions]);
   // `import * as fs` gives a namespace, whose default export is the module.
   const isNamespace = (value: unknown): boolean =>
     Object.prototype.toString.call(value) === '[object Module]' && builtins.has(Reflect.get(value!, 'default'));
-  return [...variables].flatMap(([name, { value }]) => (builtins.has(value) || isNamespace(value) ? name : []));
+  return [...variables].flatMap(([name, { value }]) =>
+    imported.has(name) && (builtins.has(value) || isNamespace(value)) ? name : [],
+  );
 }

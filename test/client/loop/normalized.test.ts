@@ -269,6 +269,7 @@ test('the stored part of a digest tells apart numbers that begin with the same d
 test('only the modules of Node.js that a file imports, and their functions, count as built in', () => {
   const [fs, read, own] = [process.getBuiltinModule('fs'), readFileSync, { read: readFileSync, rate: 2 }];
   const reach = new Reach(() => [fs, read, own]);
-  expect(builtinVariables(reach, "import fs from 'node:fs'; import pg from 'pg';")).toEqual(['fs', 'read']);
+  expect(builtinVariables(reach, "import fs, { readFileSync as read } from 'node:fs';")).toEqual(['fs', 'read']);
+  expect(builtinVariables(reach, "const fs = require('fs'); const read = fs[process.argv[2]];")).toEqual(['fs']);
   expect(builtinVariables(reach, "const path = require('path');")).toEqual([]);
 });
