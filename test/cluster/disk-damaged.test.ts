@@ -14,6 +14,8 @@ import { type ClusterFixture, prepareCluster, report, voters, worker } from './h
 
 /** Prefix of the keys of log entries. */
 const ENTRY_KEY = 'log/';
+/** Offset of the high byte of the length in a record's header. */
+const LENGTH_HIGH_BYTE = 5;
 
 interface Damage {
   readonly what: string;
@@ -21,21 +23,29 @@ interface Damage {
   readonly reason: RegExp;
 }
 
-function flip(path: string, pick: (length: number) => number): void {
+function flip(path: string, pick: (bytes: Buffer) => number): void {
   const bytes = readFileSync(path);
-  const at = pick(bytes.length);
+  const at = pick(bytes);
   bytes[at] = (bytes[at] ?? 0) ^ 0xff;
   writeFileSync(path, bytes);
 }
 
-/** Truncates the file at the last record with a log entry. */
+/** Returns the offset of the last record with a log entry. */
+function lastEntryRecord(bytes: Buffer): number {
+  const record = logFileRecords(bytes).findLast(({ begin, end }) => bytes.subarray(begin, end).includes(ENTRY_KEY));
+  expect(record?.begin).toBeGreaterThan(0);
+  return record!.begin;
+}
+
+/** Returns the offset of the last byte of the middle record, which its checksum covers. */
+function middleData(bytes: Buffer): number {
+  const records = logFileRecords(bytes);
+  return records[records.length >> 1]!.end - 1;
+}
+
 function cutTail(dataDir: string): void {
   const path = logFileOf(dataDir);
-  const bytes = readFileSync(path);
-  const records = logFileRecords(bytes);
-  const cut = records.findLastIndex(({ begin, end }) => bytes.subarray(begin, end).includes(ENTRY_KEY));
-  expect(cut).toBeGreaterThan(0);
-  truncateSync(path, records[cut]?.begin);
+  truncateSync(path, lastEntryRecord(readFileSync(path)));
 }
 
 /** The table file that LevelDB wrote from its log when it was last opened. */
@@ -48,8 +58,14 @@ function tableOf(dataDir: string): string {
 const DAMAGES: readonly Damage[] = [
   {
     what: 'a flipped byte in the middle of the log',
-    damage: (dataDir) => flip(logFileOf(dataDir), (length) => length >> 1),
+    damage: (dataDir) => flip(logFileOf(dataDir), middleData),
     reason: /LevelDB says: .*dropping \d+ bytes/,
+  },
+  {
+    what: 'a record whose length reaches beyond its block',
+    damage: (dataDir) => flip(logFileOf(dataDir), (bytes) => lastEntryRecord(bytes) + LENGTH_HIGH_BYTE),
+    // In the file's last block, LevelDB takes such a record for an interrupted write and reports nothing.
+    reason: /last entry is \d+, but entry \d+ was once synced|LevelDB says: .*bad record length/,
   },
   {
     what: 'a log truncated between two records',
@@ -63,7 +79,7 @@ const DAMAGES: readonly Damage[] = [
   },
   {
     what: 'a flipped byte at the end of a table file',
-    damage: (dataDir) => flip(tableOf(dataDir), (length) => length - 1),
+    damage: (dataDir) => flip(tableOf(dataDir), (bytes) => bytes.length - 1),
     reason: /Corruption/,
   },
   { what: 'a deleted table file', damage: (dataDir) => rmSync(tableOf(dataDir)), reason: /missing files/ },
