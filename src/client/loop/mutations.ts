@@ -14,6 +14,7 @@ import { resolve } from 'node:path';
 import { callShowingThis, wordsOf } from './closure.ts';
 import { Digester, fieldsOf, isPlainObject, publicPartsOf } from './digests.ts';
 import { isConnection, prunedView } from './normalized.ts';
+import { descriptorOfHandle, outputPathOf, writtenDescriptors } from './open-files.ts';
 import type { Output } from './protocol.ts';
 import { Reach } from './reach.ts';
 import { fieldOf, type Reads, readsOf } from './reads.ts';
@@ -58,6 +59,8 @@ export class Mutations {
   readonly #clients: readonly object[];
   /** The file streams that the mapper reaches, with the names of their variables. */
   readonly #streams = new Map<WriteStream, string>();
+  /** The descriptors of its other open files, likewise. */
+  readonly #descriptors = new Map<number, string>();
 
   /**
    * @param clients objects that the rows share, and whose state changes are ignored
@@ -71,7 +74,11 @@ export class Mutations {
   }
 
   get outputs(): Output[] {
-    return [...this.#streams].flatMap(([{ path }, name]) => (path ? [[name, resolve(String(path))] as const] : []));
+    const files = [
+      ...Array.from(this.#streams, ([{ path }, name]) => [name, path ? resolve(String(path)) : null] as const),
+      ...Array.from(this.#descriptors, ([descriptor, name]) => [name, outputPathOf(descriptor)] as const),
+    ];
+    return files.filter((file): file is Output => file[1] !== null);
   }
 
   /** Runs one call of the mapper, after recording the state to compare with. */
@@ -183,9 +190,12 @@ export class Mutations {
     const queue = Array.from(this.#before.variables, ([name, { value }]) => ({ name, value, isOwn: true, depth: 0 }));
     const seen = new Set<unknown>();
     this.#containers = [];
+    for (const [name, descriptor] of writtenDescriptors(this.#before)) this.#descriptors.set(descriptor, name);
     for (const { name, value, isOwn, depth } of queue) {
       if (typeof value !== 'object' || value === null || seen.has(value) || seen.size === WATCHED_MAX) continue;
       seen.add(value);
+      const descriptor = descriptorOfHandle(value);
+      if (descriptor !== null) this.#descriptors.set(descriptor, name);
       if (value instanceof WriteStream) this.#streams.set(value, name);
       // A file that is not in append mode counts as a mutation, because the next run truncates it.
       if (value instanceof WriteStream && !String(Reflect.get(value, 'flags')).startsWith('a')) this.#found.add(name);

@@ -38,6 +38,7 @@ export class Reach {
   readonly texts = new Set<string>();
   /** The identifiers and other words in these functions. */
   readonly words = new Set<string>();
+  readonly sources: string[] = [];
   readonly #pending: ReadonlyMap<string, unknown>[] = [];
   /** Each of the `texts` with the field that has it, or with null for a literal or a variable. */
   readonly #origins: (readonly [text: string, field: Field | null])[] = [];
@@ -146,6 +147,7 @@ export class Reach {
     if (closure === null) return false;
     this.#entered.add(target);
     this.#pending.push(closure.variables);
+    this.sources.push(sourceOf(target));
     for (const word of wordsOf(target)) this.words.add(word);
     for (const [, text] of sourceOf(target).matchAll(TEXT_OR_COMMENT)) {
       // Cut a template literal back to the folder before its first placeholder.

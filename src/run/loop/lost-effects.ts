@@ -32,7 +32,7 @@ export function lostEffects(recorded: CallRecord, call: OpenCall, files: NamedFi
   const restaged = restagedFolders(recorded.scratch, environment);
   const named = Object.values(call.normalized?.assigned ?? {});
   return {
-    renamed: files.renamed(recorded),
+    renamed: files.renamed(recorded, recorded.checkedAt),
     emptied: [...files.emptied(recorded), ...withData.map((name) => `$${name}`)],
     restaged: assignedVariables(environment).flatMap(([name, folder]) =>
       restaged.includes(name) && named.includes(folder) ? `input in $${name}` : [],

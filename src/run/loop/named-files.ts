@@ -108,13 +108,21 @@ export class NamedFiles {
     return [...new Set([...named, ...this.#outputs])].filter((path) => this.#isEmptied(record, path));
   }
 
-  /** Returns the open files that have replaced a file with the data of done rows. */
-  renamed(record: FileRecord): string[] {
+  /**
+   * Returns the open files that have replaced a file with the data of done rows. If the record lacks an open file,
+   * those that were created or emptied since `checkedAt` count.
+   */
+  renamed(record: FileRecord, checkedAt: number): string[] {
     const { outputs = [], grown, root } = record;
     const present = this.#outputs.flatMap((path) => keysOf(path, root));
     const isLeft = outputs.some((key) => key in grown && !present.includes(key));
     const isNew = (path: string): boolean => !keysOf(path, root).some((key) => outputs.includes(key));
-    return isLeft ? this.#outputs.filter(isNew) : [];
+    const isBlank = (path: string): boolean => {
+      const { size, stats } = this.#before.get(path)!;
+      return size === 0 && stats !== null && stats.mtimeMs > checkedAt;
+    };
+    const isUnrecorded = this.#outputs.length > outputs.length;
+    return this.#outputs.filter((path) => isNew(path) && (isLeft || (isUnrecorded && isBlank(path))));
   }
 
   /** Returns the inputs that the function names, or that are in a folder which it names, and that have changed. */

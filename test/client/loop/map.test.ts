@@ -343,6 +343,21 @@ test('a row that returns after a stop signal runs again, and a done one has writ
   expect(await run()).toMatchObject({ stdout: '1,2,3 123', calls: ['3'] });
 });
 
+test.for([
+  ['a descriptor', '{ fd: openSync("out", flags) }', 'writeSync(out.fd, String(row))'],
+  ['a FileHandle', 'await open("out", flags)', 'await out.write(String(row))'],
+])('a restart may append to %s, and may not empty it', needs('/proc'), async ([, opening, writing]) => {
+  const { run } = project(`
+    import { openSync, writeSync } from 'node:fs';
+    import { open } from 'node:fs/promises';
+    const flags = process.env.FLAGS;
+    const out = ${opening};
+    await map([1, 2, 3], async (row) => { called(row); ${writing}; }, { concurrency: 1 });`);
+  await run({ FLAGS: 'w', CRASH: '2' });
+  expect(await run({ FLAGS: 'a', CRASH: '3' })).toMatchObject({ calls: ['2', '3'] });
+  expect(await run({ FLAGS: 'w' })).toMatchObject({ calls: [], stderr: expect.stringContaining('out is gone') });
+});
+
 test('a script that exits with an error within its loop continues unasked', nightly(), async () => {
   const { run } = project(`
     for await (const row of mapIterable([1, 2, 3, 4], (row) => row, { buffersize: 1 })) if (row === Number(process.env.BAD)) process.exit(1);`);

@@ -585,6 +585,16 @@ describe('the place where effects land', () => {
     expect(await start('abc', named('second.txt', 'errorLog'))).toEqual(ran('c', 'Verified'));
   });
 
+  test('an open file that the earlier call has not recorded stops a call if it is new and empty', async () => {
+    const { effect } = appendingTo('1.txt');
+    await start('abc', { bad: 'c', effect: effect! });
+    const blank = appendingTo('2.txt');
+    // The clock of a file system may lag by a few milliseconds.
+    utimesSync('2.txt', new Date(), new Date(Date.now() + 1));
+    expect(await start('abc', blank)).toEqual(ran('', `another file than ${resolve('2.txt')}`));
+    expect(await start('abc', appendingTo('1.txt'))).toEqual(ran('c', 'Verified'));
+  });
+
   test('another or an emptied output stops an unfinished call, and repeats a finished one', async () => {
     await start('abc', { bad: 'b', ...appendingTo('1.txt') });
     expect(await start('abc', appendingTo('2.txt'))).toEqual(ran('', `another file than ${resolve('2.txt')}`));

@@ -137,6 +137,27 @@ def test_a_function_that_changes_the_memory_of_the_script_is_not_skipped_unasked
     assert (refused.code, refused.calls) == (1, []) and ("out.csv is gone" if name == "writer" else f"the function changes {name},") in refused.stderr
 
 
+@pytest.mark.parametrize(
+    "opening",
+    ['open(path, "wb", buffering=0)', 'open(path, "ab", buffering=0)', 'os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC), "wb")'],
+)
+def test_an_output_without_a_buffer_or_a_name_may_not_lose_the_done_rows(project, opening):
+    if "fdopen" in opening and not os.path.exists("/proc/self/fd"):
+        pytest.skip("/proc")
+    project.write(f"""
+        config = dict(out=os.environ["OUT"], rows=6)
+        path = config["out"]
+        sink = {opening}
+        def visit(row):
+            called(row)
+            sink.write(b"%d" % (row + config["rows"]))
+        list(polarisd.resumable(ThreadPoolExecutor(1), parallel=1).map(visit, range(6)))
+    """)
+    project.run(crash=3, OUT="a.txt")
+    refused = project.run(OUT="b.txt" if '"ab"' in opening else "a.txt")
+    assert (refused.code, refused.calls) == (1, []) and ("a.txt is gone" in refused.stderr or "another file than" in refused.stderr), refused
+
+
 @pytest.mark.nightly
 def test_a_returned_row_is_replayed_as_the_live_one(project):
     project.write("""

@@ -17,6 +17,7 @@ import math
 import mmap
 import os
 import queue
+import stat
 import sys
 import threading
 import time
@@ -158,10 +159,10 @@ class Mutations:
             if id(value) in seen or len(seen) == WATCHED_MAX or not _has_state(value):
                 continue
             seen.add(id(value))
-            if type(value) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
+            if type(value) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom, io.FileIO):
                 if self._is_in_process:
                     self.files.append(value)
-                if (path := output_path(value)) is not None:
+                if (path := output_path(value) or _descriptor_path(value)) is not None:
                     self.outputs.append((name, path))
                 if _is_overwritten(value):
                     self._found[name] = None
@@ -234,6 +235,16 @@ def _writable_bytes(memory: Any) -> int:
 def _checksum(memory: Any) -> int | None:
     with suppress(ValueError), memoryview(memory) as view:
         return zlib.crc32(view) if view.nbytes <= CHECKED_BYTES else None
+    return None
+
+
+def _descriptor_path(file: Any) -> str | None:
+    """Returns the path of a regular file that was opened for writing by its descriptor. Only Linux has it."""
+    # A closed or detached file raises.
+    with suppress(ValueError, OSError):
+        status = os.fstat(file.fileno())
+        if file.writable() and file.fileno() > 2 and stat.S_ISREG(status.st_mode) and status.st_nlink > 0:
+            return os.readlink(f"/proc/self/fd/{file.fileno()}")
     return None
 
 
