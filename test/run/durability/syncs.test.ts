@@ -132,17 +132,25 @@ test('a loop fails after a failed sync, and its next run repeats the rows at ris
 
 test.for([
   ['map', 'polarisd.map(write, "ab", amend=len(sys.argv) > 1)', ['amend']],
+  [
+    'map that is left early',
+    'os.makedirs("left", exist_ok=True) for _ in islice(polarisd.map(write, "bc", again=len(sys.argv) > 1), 1)',
+    ['again'],
+  ],
   ['resumable', 'polarisd.resumable(ThreadPoolExecutor(1)).map(write, "ab")', []],
 ] as const)(
-  "Python's %s raises after a failed sync",
+  "Python's %s fails after a failed sync",
   needs('/proc', 'counted writes', 'python3'),
   async ([, call, words]) => {
     const dir = testDirectory();
     writeFileSync(
       join(dir, 'script.py'),
-      `import subprocess, sys, polarisd
+      `import os, subprocess, sys, time, polarisd
 from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
 def write(row):
+    while row == "c" and not os.path.exists("left"):
+        time.sleep(0.01)
     subprocess.run(["sh", "-c", "echo > out-" + row])
 if __name__ == "__main__":
     list(${call})`,

@@ -16,7 +16,7 @@ from typing import Any, Generator, Iterator, Mapping, Sequence
 from .._answers import AMEND_ADVICE, LOOK_SECONDS, is_stalled, pages
 from .._rerun import delivered
 from .._rerun.driver import Driver
-from ..callee._differences import GLOBALS, LOST_CLASS
+from ..callee._differences import GLOBALS, LOST_CLASS, checksums
 from ..client import PolarisClient
 from ..errors import _RESUMABLE, PolarisError
 from ..process_local import ProcessLocal
@@ -88,7 +88,7 @@ def _session_of(call: ScriptCall, child: Child | None, url: str | Sequence[str] 
                 if child is not None:
                     child.release()
                 return other
-        other.close()
+        other.close(is_replaced=True)
     delivery = delivered.Delivery(call)
     backend = Cluster(call, PolarisClient(url)) if child is None else Folder(call, child)
     session = _open.get()[key] = Session(key, backend, delivery, progress)
@@ -120,7 +120,8 @@ class Session:
             elif line.startswith(GLOBALS):
                 # The log hides a checksum whose name is that of a credential.
                 theirs = (word.partition("=") for word in line[len(GLOBALS) :].split() if not word.endswith("=***"))
-                if names := [name for name, _, checksum in theirs if call.code.checksums.get(name, checksum) != checksum]:
+                own = checksums(call.code.plain)
+                if names := [name for name, _, checksum in theirs if own.get(name, checksum) != checksum]:
                     found.append(f"a worker has another value of {_listed(names)} than this script, since it runs the import again: pass it in params={{…}}")
         return new_warnings(call.title, found)
 
@@ -168,7 +169,7 @@ class Session:
             if not self.readers:
                 self.close()
 
-    def close(self) -> None:
+    def close(self, *, is_replaced: bool = False) -> None:
         # A forked process has no sessions, and leaves this one to its parent.
         if _open.get().get(self._key) is not self:
             return
@@ -178,6 +179,8 @@ class Session:
         try:
             if self.display is not None:
                 self._stop(self.display)
+            if not self.is_complete and not is_replaced:
+                self._fail_if_unsound()
         except KeyboardInterrupt:
             self._backend.close(at_once=True)
             raise
@@ -188,6 +191,12 @@ class Session:
         if is_delivered and self._job is not None and not self._call.is_temporary:
             self._delivery.note(self._job, self._backend.mark_store(self._id))
         self._backend.say_last_line()
+
+    def _fail_if_unsound(self) -> None:
+        """Fails the script with the error that the last answer would have raised. A reader that has left cannot get it."""
+        self._backend.mixed = self._backend.mixed or self._backend.lost_files(self._id)
+        if self._backend.mixed is not None:
+            unread.fail(f"{self._call.title}: {self._backend.mixed}")
 
     def _stop(self, display: Display) -> None:
         job = None

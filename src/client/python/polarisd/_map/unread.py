@@ -69,11 +69,16 @@ def finish(*, only_dropped: bool) -> None:
                 for _ in answers:
                     pass
             except Exception as error:
-                _failed.get().set()
-                print(f"polaris: a map whose answers were not read has failed: {error}", file=sys.stderr)
+                fail(f"a map whose answers were not read has failed: {error}")
             except KeyboardInterrupt:
                 _failed.get().set()
                 raise
+
+
+def fail(text: str) -> None:
+    """Prints an error that no caller can get, and makes the script fail at its exit."""
+    _failed.get().set()
+    print(f"polaris: {text}", file=sys.stderr)
 
 
 def has_failed() -> bool:
