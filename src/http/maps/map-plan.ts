@@ -50,7 +50,7 @@ const foundSchema = z.strictObject({
 const listSchema = z.array(foundSchema).max(LISTED_JOBS_MAX);
 
 const changeSchema = z.strictObject({
-  kind: z.enum(['code', 'objects', 'opened-files', 'lost-files']),
+  kind: z.enum(['code', 'fields', 'objects', 'opened-files', 'lost-files']),
   text: z.string(),
 });
 

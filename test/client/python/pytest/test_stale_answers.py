@@ -42,6 +42,14 @@ def test_a_map_runs_anew_once_a_script_has_ended_well_with_its_answers(project):
     assert (tuesday.stdout, tuesday.stderr) == ("2 2 2", ""), tuesday
 
 
+def test_a_tolerated_row_is_retried_by_the_same_call_and_keeps_no_answers_for_the_next_night(project):
+    project.write(SCRIPT.format(call=MAP.replace("options", "return_exceptions=True, options"), **NIGHTLY))
+    project.run("monday", PRICE="1", BAD="2")
+    assert project.run("monday", PRICE="1", BAD="2").calls == ["2"]
+    tuesday = project.run("tuesday", PRICE="2")
+    assert tuesday.stdout == "2 2 2" and "CONFIG.out has changed" in last_line(tuesday), tuesday
+
+
 @pytest.mark.nightly
 @pytest.mark.parametrize(("call", "stdout", "said"), [(ONCE, "", "run_name"), (MAP.replace("options", "run_name='prices', options"), "1 1 1", "CONFIG.out")])
 def test_only_unnamed_work_without_effects_runs_again(project, call, stdout, said):

@@ -5,13 +5,15 @@ Invariant: a call says so whenever it yields answers of an earlier one, and when
 
 from __future__ import annotations
 
-from typing import Any, Mapping, Sequence
+from functools import partial
+from typing import Any, Callable, Mapping, Sequence
 
-from .._rerun.backend import Backend, Change
+from .._rerun.backend import MARK_SECONDS, Backend, Change
 from .._terminal import say
 from ..client import PolarisClient
 from ..code._named_values import CODE
 from ..errors import PolarisError, _ignoring
+from ..transport import Nodes
 from ..types import Job
 from . import differences, same_code
 from .answer_files import AnswerFiles
@@ -22,6 +24,11 @@ OVERLOOKED_SHOWN = 12
 """The last line is the only place that names the differences which were overlooked, so it shows more of them."""
 LOST = "content of "
 """Begins the name of a file or scratch folder that has lost what done rows wrote."""
+TOLERATED_LABEL = "map-tolerated"
+"""Marks a job whose script has exited with 0 despite failed rows, with the `whole` digest of that script.
+
+A later start with other unread fields or ids is then no restart, but the next run of a nightly script, and needs new answers.
+"""
 _made: set[str] = set()
 """The calls that this process has made. A loop over several lists is not told each time that its rows have changed."""
 
@@ -53,13 +60,25 @@ class Cluster(Backend):
 
     def code_changes(self, job: Mapping[str, Any]) -> list[Change]:
         changes, names = super().code_changes(job), self.call.code.names
-        if not changes or self._is_equivalent(job):
+        is_equivalent = bool(changes) and self._is_equivalent(job)
+        if not changes or (is_equivalent and not self._is_next_run(job)):
             return []
         if differing := ["its code" if name == CODE else name for name in differences.differing_values(job, self.call.code.values)]:
             text = _have_changed(differing)
         else:
             text = f"its code or a value that it reads ({_listed(names)}) has changed" if names else changes[0].text
-        return [Change("code", text)]
+        return [Change("fields" if is_equivalent else "code", text)]
+
+    def _is_next_run(self, job: Mapping[str, Any]) -> bool:
+        code = self.call.code.normalized
+        return job["state"] != "done" and code is not None and self._tolerated_mark(job) not in (None, code.whole)
+
+    def _tolerated_mark(self, job: Mapping[str, Any]) -> str | None:
+        return job["labels"].get(TOLERATED_LABEL)
+
+    def tolerated_store(self, id: str, mark: str) -> Callable[[], None]:
+        """Returns a function that stores the mark of TOLERATED_LABEL, even after the call has ended."""
+        return partial(_label_tolerated, self.client._nodes, id, mark)
 
     def data_changes(self, job: Mapping[str, Any]) -> list[Change]:
         self._changed[job["id"]] = []
@@ -152,6 +171,11 @@ class Cluster(Backend):
 
     def close(self, *, at_once: bool) -> None:
         """Does nothing, since a cluster outlives the call."""
+
+
+def _label_tolerated(nodes: Nodes, id: str, mark: str) -> None:
+    with _ignoring("FORBIDDEN", "BAD_LABEL", "JOB_NOT_FOUND"):
+        nodes.call("PATCH", f"/v1/jobs/{id}", {"labels": {TOLERATED_LABEL: mark}}, timeout=MARK_SECONDS)
 
 
 def _has_answers(job: Mapping[str, Any]) -> bool:

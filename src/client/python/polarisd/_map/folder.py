@@ -36,6 +36,8 @@ T = TypeVar("T")
 COMPUTED_LABEL = "map-variables"
 DELIVERED_SUFFIX = ".delivered"
 """This file beside the record of opened files says that the job's answers were delivered. Its node has ended by then, so the label stays."""
+TOLERATED_SUFFIX = ".tolerated"
+"""This file has the mark of TOLERATED_LABEL, for the same reason."""
 
 
 class Folder(Cluster):
@@ -154,6 +156,12 @@ class Folder(Cluster):
 
     def mark_store(self, id: str) -> Callable[[], None]:
         return partial(_write_mark, self._record(id) + DELIVERED_SUFFIX)
+
+    def _tolerated_mark(self, job: Mapping[str, Any]) -> str | None:
+        return next(row_files._lines(self._record(job["id"]) + TOLERATED_SUFFIX), None)
+
+    def tolerated_store(self, id: str, mark: str) -> Callable[[], None]:
+        return partial(_write_mark, self._record(id) + TOLERATED_SUFFIX, json.dumps(mark))
 
     def code_labels(self) -> dict[str, str]:
         computed = self.call.code.computed
@@ -352,7 +360,7 @@ def _pause_all(client: PolarisClient) -> set[str]:
     return {job["id"] for job in jobs}
 
 
-def _write_mark(path: str) -> None:
+def _write_mark(path: str, text: str = "") -> None:
     # A later call of the script may have cleaned the run up.
-    with suppress(FileNotFoundError), open(path, "w"):
-        pass
+    with suppress(FileNotFoundError), open(path, "w") as file:
+        file.write(text)

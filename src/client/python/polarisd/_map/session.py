@@ -190,6 +190,9 @@ class Session:
         is_delivered = (self.is_complete or self._delivery.waits_for_exit) and self._backend.mixed is None
         if is_delivered and self._job is not None and not self._call.is_temporary:
             self._delivery.note(self._job, self._backend.mark_store(self._id))
+            code = self._call.code.normalized
+            if self.is_complete and self._job["progress"]["failed"] > 0 and code is not None and not self._call.has_effects:
+                self._delivery.note_tolerated(self._backend.tolerated_store(self._id, code.whole))
         self._backend.say_last_line()
 
     def _fail_if_unsound(self) -> None:

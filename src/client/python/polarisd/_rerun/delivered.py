@@ -59,6 +59,11 @@ class Delivery:
                 _store(oldest)
             del marks[oldest]
 
+    def note_tolerated(self, store: Callable[[], None]) -> None:
+        """Notes that the program has got all answers of a job with failed rows. @param store is called if the script ends well"""
+        if self.waits_for_exit and len(_marks.get()) < PENDING_MAX:
+            _marks.get()[(*self._key, "tolerated")] = _Mark(("", ""), store)
+
 
 def is_pending(job: Mapping[str, Any]) -> bool:
     """Whether this script has got the answers of the job."""

@@ -68,6 +68,8 @@ class NormalizedCode(NamedTuple):
     """The variables that have the other assigned values."""
     former_digests: list[str]
     """The `digests` with the masks of _upgrade/former_masks.py."""
+    whole: str
+    """A digest of all but the credentials and the folder, so it covers the unread fields and the ids."""
 
 
 class Prepared(NamedTuple):
@@ -171,8 +173,10 @@ def _normalized(values: Normalized, variables: dict[str, str], describe: Callabl
     if masker.assigned or outputs:
         former = values.former()
         former_digests = _digests_of(former, [former.digest, _masked_variables(former, variables), describe(former)])
+    fields = values.with_all_fields() if values.reads.fields else values
+    whole = hashlib.sha256(json.dumps([fields.digest, digests[0], sorted(masker.assigned.values())]).encode()).hexdigest()[:16]
     files = account.credential_files() if (account := values.account()) else {}
-    return NormalizedCode(digests, _assigned_values(masker), files, masker.folder, list(masker.assigned), former_digests)
+    return NormalizedCode(digests, _assigned_values(masker), files, masker.folder, list(masker.assigned), former_digests, whole)
 
 
 def _masked_variables(values: Normalized, variables: dict[str, str]) -> Any:
