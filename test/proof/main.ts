@@ -147,7 +147,7 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Last release',
       description:
-        'The tests and doc examples of the last release that need only the command or the exports run against the present build. `differences.ts` beside the program lists the tests that may differ, each with its reason.',
+        'The tests and doc examples of the last release that need only the command or the exports run against the present build. `differences/` beside the program lists the tests that differ, by reason.',
       command: ['npx', 'tsx', 'test/proof/last-release/main.ts'],
     },
     {

@@ -5,13 +5,17 @@
  * of its programs can run by mistake. All paths in this file are those of the release; the present ones come from
  * package.json.
  */
-import { copyFileSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { appendFileSync, copyFileSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { PROTOCOL } from '../../../src/base/protocol.ts';
+import type { Difference } from './difference.ts';
 import { ENTRIES, importsOf, testSources } from './imports.ts';
+import { UPGRADE_STEPS } from './upgrade-steps.ts';
 
 /** This path is the same in both packages, since users put it on their PYTHONPATH. */
 const PYTHON_PACKAGE = 'src/client/python';
+/** One test of Vitest runs each file of this folder. */
+const PYTEST_FOLDER = 'test/client/python/pytest';
 
 interface Manifest {
   readonly version: string;
@@ -19,10 +23,15 @@ interface Manifest {
   readonly exports: Readonly<Record<string, Readonly<Record<string, string>>>>;
 }
 
-export function adapt(root: string, present: string): void {
+export function adapt(root: string, present: string, differences: readonly Difference[]): void {
   linkPackage(root, present);
   redirectImports(root);
   redirectCommandLine(root);
+  for (const { files, part, replacement } of UPGRADE_STEPS) {
+    for (const file of files) replace(root, file, part, replacement);
+  }
+  repairTests(root);
+  skipListed(root, differences);
   // The first of these files packs the package, and the second compiles the examples of the docs against it.
   replace(root, 'test/support/installed-package.ts', "join(import.meta.dirname, '../..')", JSON.stringify(present));
   for (const name of ['polarisd', 'polarisd/testing'] as const) {
@@ -41,14 +50,42 @@ export function adapt(root: string, present: string): void {
   // A process needs the address of the cluster in place of its client.
   const withUrl = '{ client, environment: { POLARIS_URL } }';
   replace(root, 'test/cluster/sent-code.test.ts', /(?<=run\(\w+, )\{ client \}/g, withUrl);
-  // This imitation of a node omits a field that the release's own nodes send.
-  replace(root, 'test/client/python-scripted-node.ts', "name: 'any',", "name: 'any', namespace: 'default',");
-  // A report may gain fields, but must lose none.
-  const keys = 'Object.keys(rowWith()).sort()';
-  replace(root, 'test/chaos/runs.test.ts', keys, `expect.arrayContaining(${keys})`);
   // Some tests compare the version of the Python package with this one.
   replace(root, 'package.json', /"version": "[^"]+"/, `"version": "${manifestOf(present).version}"`);
   writeFileSync(join(root, 'vitest.config.ts'), vitestConfig(present));
+}
+
+/** These tests assume more than the release has promised, or take needlessly long. */
+function repairTests(root: string): void {
+  // These imitations of a node omit a field that the release's own nodes send.
+  replace(root, `${PYTEST_FOLDER}/test_proxy.py`, 'HEADERS = {', 'HEADERS = {"polaris-stream": "words.1", ');
+  replace(root, 'test/client/python-scripted-node.ts', "name: 'any',", "name: 'any', namespace: 'default',");
+  // Some tests import this loader only by way of a helper. The present package lacks its dependency.
+  for (const file of ['default-imports.ts', 'import-hooks.ts']) {
+    replace(root, `src/worker/jobhost/loader/${file}`, "import { initSync, parse } from 'cjs-module-lexer';", '');
+  }
+  // This route between nodes is gone, and any other one serves the test.
+  replace(root, 'test/base/tls/rolling-change.test.ts', '/data/standing', `/data/blobs/${'0'.repeat(64)}`);
+  // This private module has moved.
+  const textKeys = 'script_call\nfrom polarisd._upgrade import text_keys';
+  replace(root, `${PYTEST_FOLDER}/test_map_buffers.py`, 'script_call, text_keys', textKeys);
+  // The middle of the file may be the length of a record, whose damage is refused with another reason.
+  const records = 'logFileRecords(readFileSync(logFileOf(dataDir)))';
+  const middleData = `() => ${records}[${records}.length >> 1].end - 1`;
+  replace(root, 'test/cluster/disk-damaged.test.ts', '(length) => length >> 1', middleData);
+  // Each seed starts several clusters, and our own copy of this file runs all ten.
+  replace(root, 'test/chaos/own-job/command.test.ts', '[1, 2, 3, 4, 5, 6, 7, 8, 9, 10]', '[1, 2]');
+  // A report may gain fields, but must lose none.
+  const keys = 'Object.keys(rowWith()).sort()';
+  replace(root, 'test/chaos/runs.test.ts', keys, `expect.arrayContaining(${keys})`);
+  // The same holds for the public names of Python.
+  const released = "readFileSync(join(import.meta.dirname, 'public-python.txt'), 'utf8').split('\\n')";
+  replace(
+    root,
+    'test/golden/python.test.ts',
+    "expect(names('public')).toMatchFileSnapshot('public-python.txt')",
+    `expect(names('public').split('\\n')).toEqual(expect.arrayContaining(${released}))`,
+  );
 }
 
 function manifestOf(dir: string): Manifest {
@@ -122,11 +159,21 @@ export const polarisIn = (cwd, words, options = {}) => runIn(${command}, cwd, wo
   );
 }
 
+/** A listed test proves nothing, and may wait for ever for an event that no longer comes. So it is not run. */
+function skipListed(root: string, differences: readonly Difference[]): void {
+  writeFileSync(join(root, 'differences.json'), JSON.stringify(differences));
+  copyFileSync(join(import.meta.dirname, 'skip-listed.ts'), join(root, 'test/support/skip-listed.ts'));
+  copyFileSync(join(import.meta.dirname, 'skip_listed.py'), join(root, PYTEST_FOLDER, 'skip_listed.py'));
+  appendFileSync(join(root, PYTEST_FOLDER, 'conftest.py'), '\nfrom skip_listed import pytest_collection_modifyitems\n');
+}
+
 /** The release's own configuration would build it, and would refuse an answer that has a new field. */
 function vitestConfig(present: string): string {
   const test = {
     tags: [{ name: 'process' }, { name: 'nightly' }],
-    setupFiles: ['own-folder', 'own-signals', 'seeded', 'same-bytes'].map((name) => `test/support/${name}.ts`),
+    setupFiles: ['own-folder', 'own-signals', 'seeded', 'same-bytes', 'skip-listed'].map(
+      (name) => `test/support/${name}.ts`,
+    ),
     deps: { interopDefault: false },
     maxWorkers: 3,
     testTimeout: 600_000,

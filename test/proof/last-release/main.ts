@@ -6,7 +6,7 @@
  * A PATH is the beginning of a path in the release. `--list` prints the selected files and runs nothing.
  */
 import { spawnSync } from 'node:child_process';
-import { chmodSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -34,7 +34,7 @@ function check(root: string): number {
   const { values, positionals } = parseArgs({ options: { list: { type: 'boolean' } }, allowPositionals: true });
   const paths = positionals.length > 0 ? positionals : ['test/'];
   extractRelease(LAST_RELEASE, root);
-  adapt(root, PACKAGE_DIR);
+  adapt(root, PACKAGE_DIR, DIFFERENCES);
   const selected = selectFiles(root);
   const unknown = paths.find((path) => !selected.some((file) => file.startsWith(path)));
   if (unknown !== undefined) {
@@ -46,13 +46,14 @@ function check(root: string): number {
     process.stdout.write(`${files.join('\n')}\n`);
     return 0;
   }
-  // An entry whose file is never selected is a mistake, whichever files run.
-  const differences = DIFFERENCES.filter(({ file }) => files.includes(file) || !selected.includes(file));
+  // An entry whose file can never run is a mistake, whichever files run. skip_listed.py checks the names in Python.
+  const canRun = (file: string) => (file.endsWith('.py') ? existsSync(join(root, file)) : selected.includes(file));
+  const differences = DIFFERENCES.filter(({ file }) => files.includes(file) || !canRun(file));
   const { counts, problems } = judge(runTests(root, files), differences);
   for (const problem of problems) process.stderr.write(`${problem}\n`);
   process.stdout.write(
-    `${files.length} test files of the last release: ${problems.length} problems, and ${counts.differing} tests differ as listed; ` +
-      `${counts.skipped} were skipped, since they need a fake client or a missing program\n`,
+    `${files.length} test files of the last release: ${problems.length} problems, and ${counts.passed} tests passed; ` +
+      `${counts.listed} are listed as different, and ${counts.skipped} were skipped, since they need a fake client or a missing program\n`,
   );
   return problems.length === 0 ? 0 : 1;
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type FileResult, judge } from './verdict.ts';
 
-const LISTED = { file: 'a.test.ts', test: 'second', reason: 'The wording changed.' };
+const LISTED = { file: 'a.test.ts', test: 'second' };
 
 function fileWith(status: string, ...failureMessages: string[]): FileResult {
   const first = { fullName: 'first', status: 'passed', failureMessages: [] };
@@ -12,12 +12,19 @@ function fileWith(status: string, ...failureMessages: string[]): FileResult {
 test('a failed test is a problem unless it is listed', () => {
   const results = [fileWith('failed', 'wrong')];
   expect(judge(results, []).problems).toEqual(['a.test.ts: second\n  wrong']);
-  expect(judge(results, [LISTED])).toMatchObject({ problems: [], counts: { passed: 1, differing: 1 } });
+  expect(judge(results, [LISTED])).toMatchObject({ problems: [], counts: { passed: 1, listed: 1 } });
 });
 
 test('an entry that names no test is a problem', () => {
   const { problems } = judge([fileWith('passed')], [{ ...LISTED, test: 'third' }]);
   expect(problems).toEqual([expect.stringContaining('names no test')]);
+});
+
+test('an entry names the test that was skipped for it', () => {
+  expect(judge([fileWith('skipped')], [LISTED])).toEqual({
+    problems: [],
+    counts: { passed: 1, listed: 1, skipped: 0 },
+  });
 });
 
 test('a skipped test does not count as passed', () => {

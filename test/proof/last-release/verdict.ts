@@ -1,7 +1,7 @@
 /**
- * Compares the results of the release's tests with the list of those that may differ.
+ * Compares the results of the release's tests with the list of those that differ, which are skipped.
  */
-import type { Difference } from './differences.ts';
+import type { Difference } from './difference.ts';
 
 /** One file in the JSON report of Vitest. */
 export interface FileResult {
@@ -17,13 +17,13 @@ export interface FileResult {
 }
 
 export interface Verdict {
-  readonly counts: Record<'passed' | 'differing' | 'skipped', number>;
+  readonly counts: Record<'passed' | 'listed' | 'skipped', number>;
   /** The check fails unless this is empty. */
   readonly problems: string[];
 }
 
 export function judge(results: readonly FileResult[], differences: readonly Difference[]): Verdict {
-  const counts = { passed: 0, differing: 0, skipped: 0 };
+  const counts = { passed: 0, listed: 0, skipped: 0 };
   const problems: string[] = [];
   const unmatched = new Set(differences);
   for (const { name, status, message, assertionResults: tests } of results) {
@@ -33,12 +33,12 @@ export function judge(results: readonly FileResult[], differences: readonly Diff
       const difference = differences.find(({ file, test }) => file === name && test === fullName);
       if (difference !== undefined) unmatched.delete(difference);
       if (status === 'passed') counts.passed++;
+      else if (difference !== undefined) counts.listed++;
       else if (status === 'skipped') counts.skipped++;
-      else if (difference !== undefined) counts.differing++;
       else problems.push(`${name}: ${fullName}\n  ${failureMessages[0]?.split('\n')[0] ?? 'It did not finish.'}`);
     }
   }
-  for (const { file, test } of unmatched) problems.push(`An entry of differences.ts names no test: ${file}: ${test}`);
+  for (const { file, test } of unmatched) problems.push(`An entry in differences/ names no test: ${file}: ${test}`);
   if (counts.passed === 0) problems.push('No test has passed.');
   return { counts, problems };
 }
