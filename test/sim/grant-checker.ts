@@ -80,6 +80,8 @@ export interface GrantCheckerOptions {
   readonly proposes: (node: Node, replica: Replica, command: Command) => void;
   /** Number of the current process of a node. */
   readonly life: (node: NodeId) => number;
+  /** The highest protocol version that the present build of a node knows. */
+  readonly protocolOf: (node: NodeId) => number;
 }
 
 /** In points, for sums of many fractions. */
@@ -381,6 +383,7 @@ export class GrantChecker {
     const isOffered = neededOffers(spec).every((needed) => offers.some(({ name }) => name === needed));
     if (!isOffered || !fits(labels, spec.options.requires)) return false;
     if (isRunner(worker) ? spec.options.delivery === 'exactly-once' : isExcluded(spec, offers)) return false;
+    if (!isRunner(worker) && this.#options.protocolOf(worker) < (spec.workerProtocol ?? 0)) return false;
     if (isEndedByMaster(job)) return false;
     // Not all runners and workers get these.
     if (spec.concurrency !== undefined) return false;
