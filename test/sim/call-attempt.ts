@@ -12,7 +12,7 @@ import type { Prng } from '../../src/base/prng.ts';
 import { readRetryAfter } from '../../src/base/services/retry-after.ts';
 import { TaskServices } from '../../src/base/services/services.ts';
 import type { Point, Range } from '../../src/base/types.ts';
-import { CallWindow, type Settlement, type Settling } from '../../src/jobtype/calls/call-window.ts';
+import { CallWindow, type Settlement } from '../../src/jobtype/calls/call-window.ts';
 import { CUT_OFF, type Ended, type Failed, type Outcome } from '../../src/jobtype/calls/outcome.ts';
 import { throwIfUnfinished } from '../../src/jobtype/calls/run-calls.ts';
 import type { ExecutorEnding } from '../../src/protocol/interfaces/env.ts';
@@ -73,7 +73,6 @@ const STOPPED = AbortSignal.abort();
 export class CallAttempt extends Attempt {
   readonly #host: CallHost;
   readonly #window: CallWindow<never>;
-  readonly #settling: Settling;
   readonly #width: number;
   readonly #chunk: number;
   readonly #services: TaskServices | null;
@@ -90,27 +89,23 @@ export class CallAttempt extends Attempt {
   constructor(order: TaskOrder, model: JobModel, now: number, host: CallHost) {
     super(order, model, now);
     const { delivery, commitEvery, commitIntervalMs } = order.options;
-    // These two choices are those of the job type `http`.
-    const { width = order.concurrency, services } = order;
-    const mayBypass = width !== undefined || services !== undefined || traitsOf(order).isBackfill;
-    const settling = !mayBypass ? 'in-order' : order.mayOvertake ? 'late' : 'bypassed';
-    const isCareful = settling === 'in-order' && (order.attempts > 0 || delivery === 'at-most-once');
+    const { services } = order;
     const gather = model.callee?.narrows ? { gather: { ms: commitIntervalMs, points: commitEvery / 2 } } : {};
     this.#host = host;
     this.#services = services === undefined ? null : new TaskServices(services);
     this.#timeoutMs = JSON.parse(order.metadata).timeoutMs ?? TIMEOUT_MS_DEFAULT;
-    this.#settling = settling;
-    this.#width = isCareful ? 1 : widthOf(order, order);
+    this.#width = widthOf(order, order);
     this.#chunk = Math.min(traitsOf(order).callPoints ?? 1, commitEvery);
     this.#cursor = order.cursor;
     const options = { start: order.cursor, width: this.#width, delivery, bytesOf: () => 0 };
     this.#window = new CallWindow<never>({
       ...options,
-      settling,
+      // The lease of each job that makes calls lets its cursor overtake them.
+      settling: 'late',
       isWatched: order.sharedCalls !== undefined,
       ...gather,
     });
-    host.trace.count(`calls: settled ${settling}`);
+    host.trace.count('calls: settled late');
   }
 
   get hasOvertaken(): boolean {
@@ -224,7 +219,7 @@ export class CallAttempt extends Attempt {
    * points.
    */
   #givesBack(): boolean {
-    return this.#settling !== 'in-order' && this.#host.prng.chance(0.3);
+    return this.#host.prng.chance(0.3);
   }
 
   #begin(range: Range, now: number): void {
@@ -246,8 +241,7 @@ export class CallAttempt extends Attempt {
       if (outcome.kind === 'pause') host.trace.count('calls: pause');
       else if (outcome.kind !== 'done') host.trace.count(`calls: ${outcome.kind}, effect ${outcome.effect}`);
       if (outcome.kind === 'done' || outcome.effect !== 'none') host.hadEffect(range);
-      // An older leader cannot be told of it.
-      if (isRepeated && this.#settling === 'late') host.resent(range);
+      if (isRepeated) host.resent(range);
     }
   }
 

@@ -119,8 +119,6 @@ const CONTROL = [
   'points of a moving window begun',
   'trial ended',
   'points bypassed',
-  'calls: settled in-order',
-  'calls: settled bypassed',
   'calls: settled late',
   'calls: failed, effect none',
   'calls: failed, effect unknown',
@@ -302,7 +300,7 @@ const AUDITED = [
 ] as const;
 
 /** Titles, labels and acknowledgements (annotation-client.ts). */
-const ANNOTATIONS = ['annotate: ok', 'annotate: NOT_UNDERSTOOD', 'acknowledge: ok'] as const;
+const ANNOTATIONS = ['annotate: ok', 'acknowledge: ok'] as const;
 
 /** Jobs that are deleted on request (deletion-client.ts). */
 const DELETIONS = ['delete: ok', 'delete: WRONG_STATE'] as const;
@@ -362,8 +360,6 @@ const EVENTS = [
   'churn: replaced',
   'churn: transfer ok',
   'ended REMOVED',
-  'applied release',
-  'applied fail',
   'attempt ended by the deadline',
   'task given back in an outage',
   'lockout: a job is resumed',

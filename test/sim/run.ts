@@ -407,7 +407,9 @@ function misplaced(world: World): string[] {
     const canHear = [...members.values()].some((one) => {
       return one.id !== id && known.includes(one.address) && world.nodes.get(one.id)?.process !== null;
     });
-    if (!canHear || voters.has(id)) return [];
+    // The members refuse an outdated build before they say anything else, and tell it to upgrade.
+    const isRefused = world.protocolOf(id) < world.auditor.table.protocol;
+    if (!canHear || isRefused || voters.has(id)) return [];
     if (world.auditor.membership.wasRemoved(id)) return [`${id} was removed and still runs`];
     if (!members.has(id)) return [`${id} was not added`];
     return promote === false ? [] : [`${id} stays a learner`];

@@ -309,7 +309,7 @@ export class World {
       hasHole: (job) => this.models.get(job)?.hole !== undefined,
       // Runners are not in `nodes`, and are never drained here.
       life: (id) => this.nodes.get(id)?.lives ?? 0,
-      protocolOf: (id) => this.#protocolOf(id),
+      protocolOf: (id) => this.protocolOf(id),
     });
     for (const host of options.hosts) this.addHost(host);
     for (const plan of options.nodes) this.addNode(plan);
@@ -577,11 +577,12 @@ export class World {
       const sim = this.node(id);
       // A worker keeps its session when the members that it joined through are removed.
       const isWorking = reaching.has(id) || (sim.process !== null && this.auditor.table.worker(id) !== undefined);
-      return isWorking && this.#protocolOf(id) >= protocol;
+      return isWorking && this.protocolOf(id) >= protocol;
     });
   }
 
-  #protocolOf(id: NodeId): number {
+  /** The highest protocol version that the node's present build knows. */
+  protocolOf(id: NodeId): number {
     return configOf(this.node(id)).protocolMax ?? PROTOCOL;
   }
 
