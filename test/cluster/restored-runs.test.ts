@@ -87,6 +87,7 @@ test('the next run under a name counts the rows that the former cluster may have
 test('a node names the worker of another cluster that it has refused', nightly(), async () => {
   const specs = [...voters(0, ['n1']), { id: 'w1', role: 'worker', slots: 1 } as const];
   const old = await startCluster(specs);
+  await old.logged('w1', 'its join', (record) => record.msg === 'joined');
   for (const id of ['w1', 'n1']) await old.cluster.signal(id, 'SIGKILL');
   const { cluster } = await prepareCluster(specs);
   cpSync(old.cluster.dataDir('w1'), cluster.dataDir('w1'), { recursive: true });

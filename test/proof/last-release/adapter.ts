@@ -73,6 +73,10 @@ function repairTests(root: string): void {
   const records = 'logFileRecords(readFileSync(logFileOf(dataDir)))';
   const middleData = `() => ${records}[${records}.length >> 1].end - 1`;
   replace(root, 'test/cluster/disk-damaged.test.ts', '(length) => length >> 1', middleData);
+  // A worker that is killed before its join belongs to no cluster.
+  const kills = "for (const id of ['w1', 'n1']) await old";
+  const joined = "await old.logged('w1', 'its join', (record) => record.msg === 'joined');";
+  replace(root, 'test/cluster/restored-runs.test.ts', kills, `${joined}\n${kills}`);
   // Each seed starts several clusters, and our own copy of this file runs all ten.
   replace(root, 'test/chaos/own-job/command.test.ts', '[1, 2, 3, 4, 5, 6, 7, 8, 9, 10]', '[1, 2]');
   // A report may gain fields, but must lose none.
