@@ -103,48 +103,6 @@ def test_calls_for_their_effects_run_in_order_and_a_failed_row_fails_the_script(
     assert processes_in(tmp_path) == []
 
 
-def test_a_local_worker_has_the_values_that_the_import_of_the_script_has_computed(script: Script, tmp_path: Path) -> None:
-    ended = script(
-        """
-        import dataclasses, datetime, glob, os, random, uuid, polarisd, settings
-        @dataclasses.dataclass(frozen=True)
-        class Run:
-            id: str
-        NOW, ORDER, RUN = datetime.datetime.now(), random.sample(range(100), 100), Run(uuid.uuid4().hex)
-        HEADERS = {"Authorization": "Bearer " + "k3y".upper() * 8}
-        def stamp(row):
-            with open(f"{settings.OUT}/{row}", "w"): return NOW, ORDER[row], RUN.id, len(HEADERS)
-        if __name__ == "__main__":
-            answers = polarisd.map(stamp, range(4), processes=2, options={"taskSize": 1})
-            [sent] = glob.glob(".polaris/runs/*/values.pickle")
-            assert b"K3Y" not in open(sent, "rb").read()
-            answers = list(answers)
-            assert sorted(os.listdir(settings.OUT)) == list("0123")
-            assert answers == list(map(stamp, range(4)))
-        """,
-        settings="import os, time\nOUT = f'out/{time.time_ns()}'\nos.makedirs(OUT)",
-    )
-    assert (ended.returncode, "warning" in ended.stderr) == (0, False), ended.stderr
-    assert list(tmp_path.glob(".polaris/runs/*/values.pickle")) == []
-
-
-@pytest.mark.parametrize("own", ["tempfile.mkdtemp()", "os.environ.get('POLARIS_SLOT', 'none')"])
-def test_a_worker_keeps_a_value_that_is_meant_for_one_process(script: Script, tmp_path_factory: pytest.TempPathFactory, own: str) -> None:
-    ended = script(
-        f"""
-        import os
-        os.environ["TMPDIR"] = {str(tmp_path_factory.mktemp("scratch"))!r}
-        import polarisd
-        from place import OWN
-        def read(row): return OWN
-        if __name__ == "__main__":
-            print(OWN in polarisd.map(read, [1], processes=1))
-        """,
-        place=f"import os, tempfile\nOWN = {own}",
-    )
-    assert ended.stdout == "False\n", ended.stderr
-
-
 def test_differences_on_a_worker_are_named_once(script: Script) -> None:
     ended = script(
         """

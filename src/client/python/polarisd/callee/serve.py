@@ -72,7 +72,6 @@ def serve() -> None:
     if is_reported:
         # This comes before the folder of the function can hide a module of the standard library.
         from ._differences import Reporter
-        from ._script_values import adopt_values
     os.environ[guard.VARIABLE] = guard.IMPORTING
     try:
         params = unpack_params(json.loads(setup["params"]))
@@ -92,8 +91,6 @@ def serve() -> None:
         os._exit(1)
     os.environ[guard.VARIABLE] = guard.RUNNING
     chunk_as = setup.get("chunkAs", "list")
-    if is_reported:
-        adopt_values(function.original, original or root)
     reporter = Reporter(function.original, original or root) if is_reported else None
     forms = setup["isChunked"], setup["isMap"], setup["arrays"], setup["packsAnswers"]
     _or_exit(lambda: server.run(Setting(channel, function, root, params, *forms, chunk_as, reporter)))
