@@ -38,6 +38,8 @@ const SAID_LINES_MAX = 1_000;
 const OLDER_JOBS_MAX = 20;
 /** The mark of polarisd/_map/folder.py for a job whose answers were delivered. */
 const DELIVERED_SUFFIX = '.delivered';
+/** The script passes its function and its globals to the workers in these files, which are not kept. */
+const SCRIPT_FILES = ['function.pickle', 'values.pickle'];
 
 interface OpenRequest extends Pick<Watch, 'folders' | 'ignored'> {
   readonly id: string;
@@ -158,7 +160,7 @@ export class MapNode {
     this.#run = null;
     try {
       this.#giveWay();
-      rmSync(join(this.#folder.dirOf(this.#id), 'function.pickle'), { force: true });
+      for (const name of SCRIPT_FILES) rmSync(join(this.#folder.dirOf(this.#id), name), { force: true });
     } finally {
       await this.#closeEarlier();
       await run.close();

@@ -18,10 +18,10 @@ HEAD = """
 import json, os
 from polarisd._resumable.digests import Digester
 from polarisd._resumable.identity import Identity
-from polarisd.callee._differences import checksums
+from polarisd.callee._differences import checksums, plain_values
 from polarisd.code._reach import Reach
 settings = lambda: Identity(ask, Digester(), (None, ())).fields["settings"]
-sums = lambda: checksums(ask, Reach(ask, is_pickled=False), ".")
+sums = lambda: checksums(plain_values(ask, Reach(ask, is_pickled=False), "."))
 """
 
 

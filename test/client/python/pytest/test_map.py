@@ -13,6 +13,7 @@ from typing import Callable
 import polarisd
 import pytest
 from polarisd.callee._differences import ClassCheck
+from polarisd.callee._script_values import _choice
 from polarisd.callee.loader import _bound
 
 PACKAGE_PATH = str(Path(polarisd.__file__).parents[1])
@@ -101,6 +102,86 @@ def test_calls_for_their_effects_run_in_order_and_a_failed_row_fails_the_script(
     assert (ended.returncode, ended.stdout) == (1, "handler\n")
     assert "ZeroDivisionError" in ended.stderr
     assert processes_in(tmp_path) == []
+
+
+def test_a_local_worker_has_the_values_that_the_import_of_the_script_has_computed(script: Script, tmp_path: Path) -> None:
+    ended = script(
+        """
+        import dataclasses, datetime, glob, os, polarisd, settings
+        @dataclasses.dataclass(frozen=True)
+        class Run:
+            salt: bytes
+        NOW, ORDER, RUN = datetime.datetime.now(), list({str(number) for number in range(100)}), Run(os.urandom(8))
+        HEADERS = {"Authorization": "Bearer " + "k3y".upper() * 8}
+        def stamp(row):
+            with open(f"{settings.OUT}/{row}", "w"): return NOW, ORDER[row], RUN.salt, len(HEADERS)
+        if __name__ == "__main__":
+            answers = polarisd.map(stamp, range(4), processes=2, options={"taskSize": 1})
+            [sent] = glob.glob(".polaris/runs/*/values.pickle")
+            assert b"K3Y" not in open(sent, "rb").read()
+            answers = list(answers)
+            assert sorted(os.listdir(settings.OUT)) == list("0123")
+            assert answers == list(map(stamp, range(4)))
+        """,
+        settings="import datetime, os\nOUT = f'out/{datetime.datetime.now():%Y%m%d-%H%M%S-%f}'\nos.makedirs(OUT)",
+    )
+    assert (ended.returncode, "warning" in ended.stderr) == (0, False), ended.stderr
+    assert list(tmp_path.glob(".polaris/runs/*/values.pickle")) == []
+
+
+@pytest.mark.parametrize("own", ["tempfile.mkdtemp()", "os.environ.get('POLARIS_SLOT', 'none')"])
+def test_a_worker_keeps_a_value_that_is_meant_for_one_process(script: Script, tmp_path_factory: pytest.TempPathFactory, own: str) -> None:
+    ended = script(
+        f"""
+        import os
+        os.environ["TMPDIR"] = {str(tmp_path_factory.mktemp("scratch"))!r}
+        import polarisd
+        from place import OWN
+        def read(row): return OWN
+        if __name__ == "__main__":
+            print(OWN in polarisd.map(read, [1], processes=1))
+        """,
+        place=f"import os, tempfile\nOWN = {own}",
+    )
+    assert ended.stdout == "False\n", ended.stderr
+
+
+def test_a_random_name_is_refused_before_any_call_and_both_repairs_work(script: Script) -> None:
+    ended = script(
+        """
+        import functools, os, uuid, polarisd
+        NAME = uuid.uuid4().hex
+        @functools.lru_cache
+        def scratch(): return uuid.uuid4().hex
+        def ambiguous(row): return open("called", "w").write(NAME)
+        def shared(row, name): return name
+        def own(row): return os.getpid(), scratch()
+        if __name__ == "__main__":
+            try: list(polarisd.map(ambiguous, range(4), processes=2))
+            except polarisd.PolarisError as error: print(error)
+            assert not os.path.exists("called")
+            assert set(polarisd.map(shared, range(4), processes=2, params={"name": NAME})) == {NAME}
+            answers = set(polarisd.map(own, range(4), processes=2))
+            assert len(answers) == len(dict(answers)) == len({name for _, name in answers})
+        """
+    )
+    assert (ended.returncode, "another random value of NAME," in ended.stdout) == (0, True), ended
+
+
+@pytest.mark.parametrize(
+    ("own", "sent", "choice"),
+    [
+        ("b|c|a", "a|b|c", "ADOPT"),
+        ({"at": 1.5, "name": "a"}, {"at": 0.5, "name": "a"}, "ADOPT"),
+        (41873, 36104, "KEEP"),
+        ("cuda:1", "cuda:0", "KEEP"),
+        (["a.txt", "b.txt"], ["a.txt"], "KEEP"),
+        (918_273_645, 102_938_476, "REFUSE"),
+        ({"at": 1.5, "name": "work/x8k2m1qz"}, {"at": 0.5, "name": "work/p0w7c5rt"}, "REFUSE"),
+    ],
+)
+def test_a_worker_adopts_only_a_value_that_cannot_be_a_unique_name(own: object, sent: object, choice: str) -> None:
+    assert _choice(own, sent).name == choice
 
 
 def test_differences_on_a_worker_are_named_once(script: Script) -> None:

@@ -17,6 +17,7 @@ from .._rerun.backend import Change
 from .._rerun.call import MAP_IDS_MAX, derived_id
 from .._upgrade import text_keys
 from ..callee._data_files import SUFFIX
+from ..callee._script_values import VALUES_FILE, pack_values
 from ..client import PolarisClient
 from ..code._logs import is_log
 from ..code._prepared import PICKLE
@@ -233,9 +234,12 @@ class Folder(Cluster):
         if call.code.normalized is not None:
             credential_files.accept(record, self._renewed_files(self._reused or id), call.code.normalized.credential_files)
         same_code.store_assigned(record, call.code.normalized, has_machines=bool(call.machines["on"]))
+        run_dir = os.path.join(self._opened["runsDir"], self._opened["runId"])
         if call.code.dump is not None:
-            with open(os.path.join(self._opened["runsDir"], self._opened["runId"], PICKLE), "wb") as file:
+            with open(os.path.join(run_dir, PICKLE), "wb") as file:
                 call.code.dump(file)
+        with open(os.path.join(run_dir, VALUES_FILE), "wb") as file:
+            file.write(pack_values(call.code.plain))
         self._watched = id if call.machines["on"] else None
         self._warn()
         self._child.ask("work", {})

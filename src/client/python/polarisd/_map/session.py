@@ -16,7 +16,7 @@ from typing import Any, Generator, Iterator, Mapping, Sequence
 from .._answers import AMEND_ADVICE, LOOK_SECONDS, is_stalled, pages
 from .._rerun import delivered
 from .._rerun.driver import Driver
-from ..callee._differences import GLOBALS, LOST_CLASS
+from ..callee._differences import GLOBALS, LOST_CLASS, checksums
 from ..client import PolarisClient
 from ..errors import _RESUMABLE, PolarisError
 from ..process_local import ProcessLocal
@@ -120,7 +120,8 @@ class Session:
             elif line.startswith(GLOBALS):
                 # The log hides a checksum whose name is that of a credential.
                 theirs = (word.partition("=") for word in line[len(GLOBALS) :].split() if not word.endswith("=***"))
-                if names := [name for name, _, checksum in theirs if call.code.checksums.get(name, checksum) != checksum]:
+                own = checksums(call.code.plain)
+                if names := [name for name, _, checksum in theirs if own.get(name, checksum) != checksum]:
                     found.append(f"a worker has another value of {_listed(names)} than this script, since it runs the import again: pass it in params={{…}}")
         return new_warnings(call.title, found)
 

@@ -10,7 +10,7 @@ import functools
 import os
 import zlib
 from contextlib import suppress
-from typing import Any, Callable, Container, Iterable
+from typing import Any, Callable, Container, Iterable, NamedTuple
 
 from .._item_text import pack, unpack
 from ..code._object_fields import ObjectFields, is_own_object
@@ -27,38 +27,52 @@ CHECKSUM_MASK = 0xFFFF
 _CONTAINERS = frozenset({list, tuple, set, frozenset, dict})
 
 
-def checksums(function: object, reach: Reach, root: str, ignored: Callable[[str], Container[str]] = lambda _: ()) -> dict[str, str]:
-    """Returns a checksum for each plain global or field that the function reads. Paths are relative to `root`, since a worker may have a copy of it.
+class PlainValue(NamedTuple):
+    """A plain global or field that a function reads."""
 
-    @param ignored gives the names to leave out for a module
-    """
-    real_root = os.path.realpath(root)
+    module: str | None
+    """None for the function's own module, since the script is `__main__` in its own process, and has the name of its file on a worker."""
+    names: tuple[str, ...]
+    value: Any
+    text: str
 
-    def text_of(value: Any) -> str:
-        if type(value) in _CONTAINERS:
-            parts = map(text_of, value.items() if type(value) is dict else value)
-            return f"{type(value).__name__}({','.join(parts if type(value) in (list, tuple) else sorted(parts))})"
-        if kind_of(value) not in SCALARS:
-            raise TypeError("the value is not plain")
-        if isinstance(value, (str, os.PathLike)):
-            text = os.fspath(value)
-            if os.path.isabs(text) and is_within(real := os.path.realpath(text), real_root):
-                text = os.path.relpath(real, real_root)
-            # Python 3.8 gives a script a relative `__file__`, whose folder is empty.
-            return repr(text or os.curdir)
-        return hex(value) if type(value) is int else repr(value)
+    @property
+    def path(self) -> str:
+        return ".".join(filter(None, [self.module, *self.names]))
 
-    found, ignored = {}, functools.lru_cache(maxsize=None)(ignored)
+
+def plain_values(function: object, reach: Reach, root: str, ignored: Callable[[str], Container[str]] = lambda _: ()) -> list[PlainValue]:
+    """@param ignored gives the names to leave out for a module"""
+    real_root, found, ignored = os.path.realpath(root), [], functools.lru_cache(maxsize=None)(ignored)
     fields = ObjectFields(reach) if any(map(is_own_object, reach._read.values())) else None
     for (module, name), value in reach._read.items():
-        # The script is `__main__` in its own process, and has the name of its file on a worker.
-        path = name if module == getattr(function, "__module__", None) else f"{module}.{name}".replace(f"{FOLDER_PACKAGE}.", "")
-        for key, part in [(path, value), *(fields.of(path, value) if fields else ())]:
+        home = None if module == getattr(function, "__module__", None) else module.replace(f"{FOLDER_PACKAGE}.", "")
+        for path, part in [(name, value), *(fields.of(name, value) if fields else ())]:
             with suppress(TypeError, ValueError, RecursionError):
-                text = text_of(part)
+                text = text_of(part, real_root)
                 if name not in ignored(module):
-                    found[key] = f"{zlib.crc32(text.encode()) & CHECKSUM_MASK:04x}"
+                    found.append(PlainValue(home, tuple(path.split(".")), part, text))
     return found
+
+
+def text_of(value: Any, real_root: str) -> str:
+    """Returns equal texts for equal plain values. Paths are relative to the root, since a worker may have a copy of it. @raises TypeError"""
+    if type(value) in _CONTAINERS:
+        parts = (text_of(part, real_root) for part in (value.items() if type(value) is dict else value))
+        return f"{type(value).__name__}({','.join(parts if type(value) in (list, tuple) else sorted(parts))})"
+    if kind_of(value) not in SCALARS:
+        raise TypeError("the value is not plain")
+    if isinstance(value, (str, os.PathLike)):
+        text = os.fspath(value)
+        if os.path.isabs(text) and is_within(real := os.path.realpath(text), real_root):
+            text = os.path.relpath(real, real_root)
+        # Python 3.8 gives a script a relative `__file__`, whose folder is empty.
+        return repr(text or os.curdir)
+    return hex(value) if type(value) is int else repr(value)
+
+
+def checksums(values: Iterable[PlainValue]) -> dict[str, str]:
+    return {one.path: f"{zlib.crc32(one.text.encode()) & CHECKSUM_MASK:04x}" for one in values}
 
 
 class ClassCheck:
@@ -101,7 +115,7 @@ class Reporter:
         if os.environ.get("POLARIS_SLOT") == "0":
             # A script that names the function by its file has not inspected it, and any object may raise when it is inspected.
             with suppress(Exception):
-                if found := checksums(function, Reach(function, is_pickled=False), root):
+                if found := checksums(plain_values(function, Reach(function, is_pickled=False), root)):
                     self._lines.append(GLOBALS + " ".join(map("=".join, found.items())))
 
     def answered(self, answers: Iterable[Any]) -> None:

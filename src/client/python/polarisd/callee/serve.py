@@ -72,6 +72,7 @@ def serve() -> None:
     if is_reported:
         # This comes before the folder of the function can hide a module of the standard library.
         from ._differences import Reporter
+        from ._script_values import adopt_values
     os.environ[guard.VARIABLE] = guard.IMPORTING
     try:
         params = unpack_params(json.loads(setup["params"]))
@@ -82,6 +83,8 @@ def serve() -> None:
             os.environ[_originals.VARIABLE] = json.dumps([sys.argv[1], root, original])
             _originals.use_originals(root, original)
         function = load(root, setup["file"], setup["name"], params, original)
+        if is_reported:
+            adopt_values(function.original, original or root)
     except BaseException as error:
         is_own = isinstance(error, Unusable)
         if not is_own:

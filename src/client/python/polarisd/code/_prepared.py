@@ -22,7 +22,7 @@ from typing import IO, Any, Callable, NamedTuple
 
 from ..callee import _settings
 from ..callee._data_files import RUN_VARIABLE
-from ..callee._differences import checksums
+from ..callee._differences import PlainValue, plain_values
 from ..errors import PolarisError, bad_code
 from ..source_check import is_never_true
 from ..values import has
@@ -82,8 +82,8 @@ class Prepared(NamedTuple):
     """The globals and environment variables whose values are part of the version."""
     texts: set[str]
     """The function's string constants, which may name files."""
-    checksums: dict[str, str]
-    """Checksums of the values that the plain globals have in this process."""
+    plain: list[PlainValue]
+    """The values that the plain globals have in this process."""
     dump: Callable[[IO[bytes]], None] | None = None
     """Writes the function, if it is sent by cloudpickle."""
     objects: str | None = None
@@ -138,8 +138,8 @@ def prepare(function: Callable[..., Any] | str, folder: Path | None, *, is_local
         masked = {path: _masked(file, values.masker) for path, file in {**files, **bare}.items()}
         return [fingerprint_of(manifest, masked, modules), empty_folders, is_local and sys.prefix]
 
-    sums = checksums(function, reach, root, reach.assigned)
-    prepared = Prepared(archive, found[2], root, paths, [*reach.names, *variables], reach.texts, sums, computed=_computed_digest(reach) if is_local else None)
+    plain = plain_values(function, reach, root, reach.assigned)
+    prepared = Prepared(archive, found[2], root, paths, [*reach.names, *variables], reach.texts, plain, computed=_computed_digest(reach) if is_local else None)
     # This enters further objects, which may raise. Only the version counts then.
     with suppress(Exception):
         reads = reads_of([home and function], (), cache, is_pickled=False)
@@ -377,8 +377,8 @@ def _pickled(function: Any, is_named: bool) -> Prepared:
     archive = _write({"kind": "python", "entry": entry, "label": entry}, files, [])
     named = tuple(set(os.environ).intersection(reach.texts))
     paths, names = {"entry": os.path.join(root, entry)}, [*reach.names, *variables]
-    sums = checksums(function, reach, root, reach.assigned)
-    prepared = Prepared(archive, title, root, paths, names, reach.texts, sums, dump, objects.hexdigest()[:32], named, None, _computed_digest(reach))
+    plain = plain_values(function, reach, root, reach.assigned)
+    prepared = Prepared(archive, title, root, paths, names, reach.texts, plain, dump, objects.hexdigest()[:32], named, None, _computed_digest(reach))
     with suppress(Exception):
         if is_named:
             normalized, credentials = _normalized_pickle(parts, variables, cache)
