@@ -19,8 +19,8 @@ import { Workload } from './clusters/workload.ts';
 import { LAST_FORMAT, RELEASED_FORMATS, readFixture, writeTree } from './fixtures.ts';
 import { environmentAfter } from './recording-day.ts';
 
-const CLUSTERS_IN_GATE = [1, 7, 12];
-const BACKUPS_IN_GATE = [1, LAST_FORMAT];
+const CLUSTERS_IN_GATE = [1, 12];
+const BACKUPS_IN_GATE = [LAST_FORMAT];
 
 function environmentOf(format: number, { idle }: ClusterRecord): NodeJS.ProcessEnv {
   return format >= FIRST_FULL_FORMAT ? process.env : environmentAfter(idle.waiting.createdAt);
