@@ -104,7 +104,7 @@ async function runTests(tree: string, tests: readonly CatchingTest[]): Promise<R
 
 /** The title of a `test.each` stands for all its cases. */
 function patternOf(title: string): string {
-  return title.replace(/[.*+?^${}()|[\]\\]/g, '\\$&').replace(/%[si]/g, '.+');
+  return title.replace(/[.*+?^${}()|[\]\\]/g, '\\$&').replace(/%[sij]/g, '.+');
 }
 
 /** The results of the tests with this title. */
