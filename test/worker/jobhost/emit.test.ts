@@ -92,14 +92,15 @@ test('the range of an output does not begin or end with points that emitted noth
 
 test('an output begins with the call of work that has made its first rows', async () => {
   const bench = shared();
-  // The last point of a retry is a call of its own, and the calls before it double.
+  // The calls of a retry double unless the machine is busy, so the row says where its call has begun.
   const epoch = bench.run('emits', {
     attempts: 1,
-    metadata: { acknowledges: false, skip: [0, 1, 3, 4, 5, 6, 7, 8, 9] },
+    metadata: { acknowledges: false, skip: range(0, 10), emitAt: { 2: 'call' } },
   });
   await bench.fullEnding(epoch);
   const { outputs } = reported(bench, epoch);
-  expect([outputs, await pointsIn(outputs)]).toMatchObject([[{ start: 1, end: 3 }], [2]]);
+  expect(outputs).toHaveLength(1);
+  expect(await pointsIn(outputs)).toEqual([outputs[0]?.start]);
 });
 
 test('a task that emits nothing has no output and no folder', async () => {

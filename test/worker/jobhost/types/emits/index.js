@@ -47,6 +47,8 @@ export class Emits {
       case 'acknowledged':
         task.acknowledge();
         return task.emit(numbers([point]));
+      case 'call':
+        return task.emit(numbers([task.start]));
       case 'caught':
         return task.emit('this').catch(() => task.emit(numbers([point])));
       default:
