@@ -82,17 +82,16 @@ async function run(trees: readonly Tree[], mutants: readonly Mutant[]): Promise<
   const catchers = mutants.flatMap((mutant) => mutant.catchers);
   print('without a mutant: all that is to catch one');
   const red = (await inLanes(trees, groupsOf(catchers), checkUnchanged)).flat();
-  if (red.length > 0) {
-    print(`not green without a mutant:\n${red.join('\n')}`);
-    return 1;
-  }
-  print(`green after ${secondsSince(startedAt)}; ${mutants.length} mutants, ${LANES} at a time`);
+  // The other mutants can still be judged, so a red catcher fails the run only at its end.
+  if (red.length > 0) print(`not green without a mutant:\n${red.join('\n')}`);
+  print(`checked after ${secondsSince(startedAt)}; ${mutants.length} mutants, ${LANES} at a time`);
   const kinds = await inLanes(trees, mutants, judge);
   const count = (wanted: Verdict['kind']): number => kinds.filter((kind) => kind === wanted).length;
   const [caught, survived, broken] = [count('caught'), count('survived'), count('broken')];
   print(`${broken} broken, ${secondsSince(startedAt)} in all`);
   print(`${caught} bugs were caught, and ${survived} went unnoticed`);
-  return caught === mutants.length ? 0 : 1;
+  if (red.length > 0) print(`${red.length} catchers fail without a mutant, so their mutants are not judged`);
+  return caught === mutants.length && red.length === 0 ? 0 : 1;
 }
 
 async function main(): Promise<number> {
