@@ -36,12 +36,12 @@ export const DELETION: readonly Mutant[] = [
   {
     row: 253,
     name: 'the older jobs of a deleted one are not marked',
-    why: 'the command prints an outdated result as verified',
+    why: 'a call takes an outdated job for its last one',
     edits: [{ file: 'src/http/jobs/deletion.ts', find: '.map(markOfJob)', replace: '.map(markOfCommand)' }],
     catchers: [
       builtTest(
-        'test/run/cluster.test.ts',
-        'a command that keeps answers and whose last job a user has deleted needs --again, and prints no older result',
+        'test/client/map.test.ts',
+        'an at-most-once call whose last job was deleted needs again, even after an edit of a comment',
       ),
     ],
   },
