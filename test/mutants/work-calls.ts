@@ -14,7 +14,7 @@ const TWICE = 'The result has rows twice.';
 // biome-ignore format: one rule per line
 const RULES: readonly Rule[] = [
   ['asking for a point acknowledges the last one', 'An error loses a flush.', TASK, 'const isOneCall = isBundled ||', 'const isOneCall = true ||', calls('a call acknowledges its points only when it returns')],
-  ['a split takes points that a call has read', TWICE, 'src/worker/jobhost/protocol/shared-progress.ts', 'Math.max(end, this.#reserved);', 'end;', calls('a split takes no point from a call that has read its end')],
+  ['a split takes points that a call has read', TWICE, 'src/worker/jobhost/protocol/shared-progress.ts', 'if (!this.#want(end)) return false;', 'if (end > this.end) return false;', calls('a split takes no point from a call that has read its end')],
   ['a stopped call keeps the rows of its whole range', TWICE, TASK, 'call.hasEmittedAfterStop ||', 'false ||', calls('rows for a whole range are discarded if a stop has cut its loop short')],
   ['two calls share an epoch', 'A file is overwritten.', TASK, 'bounds.isLast || ', '', calls('no two calls read the same epoch')],
   ['the good points of a call share its only attempt', 'Good points fail.', BOUNDS, 'maxAttempts === 1 ? 1 : ', '', calls('a call %s')],
