@@ -98,7 +98,7 @@ describe('job code that fails', () => {
     const bench = await openBench({ commit: false });
     const epoch = bench.run('misbehave', { delivery: 'at-most-once', metadata: { at: 1, how: 'reject-early' } });
     bench.commit(epoch, 0, 2);
-    await bench.when((event) => ('begun' in event && event.begun === 2 ? true : null));
+    await Promise.race([bench.line('the loop waits'), bench.ending(epoch)]);
     bench.commit(epoch, 0, 10);
     expect(await bench.ending(epoch)).toMatchObject({ begun: 10, ending: 'fail', error: 'no' });
   });

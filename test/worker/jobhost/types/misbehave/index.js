@@ -126,7 +126,10 @@ const failures = {
 async function rejectEarly(task) {
   const { epoch, metadata } = task;
   const calls = [];
-  for await (const point of task.points()) calls.push(point === metadata.at ? Promise.reject(new Error('no')) : epoch);
+  for await (const point of task.points()) {
+    calls.push(point === metadata.at ? Promise.reject(new Error('no')) : epoch);
+    if (point === metadata.at) setImmediate(() => task.log('the loop waits'));
+  }
   await Promise.all(calls);
 }
 
