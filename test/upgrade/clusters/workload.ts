@@ -49,11 +49,15 @@ export class Workload {
       accept: 'text/csv, application/json',
       ...(body !== undefined && { 'content-type': isTable ? 'text/csv' : 'application/json' }),
     };
-    const url = this.cluster.url(await this.cluster.leader()) + path;
-    const response = await fetch(url, { method, headers, body: isTable ? body : (JSON.stringify(body) ?? null) });
-    const answer = await response.text();
-    assert.ok(response.ok, `${method} ${path}: ${answer}`);
-    return answer;
+    const init = { method, headers, body: isTable ? body : (JSON.stringify(body) ?? null) };
+    return this.cluster.until(`a leader for ${method} ${path}`, async () => {
+      const response = await fetch(this.cluster.url(await this.cluster.leader()) + path, init);
+      const answer = await response.text();
+      // A busy machine causes elections, and this answer says that nothing was changed.
+      if (response.status === 503 && answer.includes('"NO_LEADER"')) return null;
+      assert.ok(response.ok, `${method} ${path}: ${answer}`);
+      return answer;
+    });
   }
 
   async ask<Answer>(method: string, path: string, body?: object): Promise<Answer> {
