@@ -7,6 +7,7 @@ import subprocess
 import sys
 import textwrap
 from collections import Counter, namedtuple
+from datetime import date
 from pathlib import Path
 from typing import Callable
 
@@ -123,7 +124,7 @@ def test_a_local_worker_has_the_values_that_the_import_of_the_script_has_compute
             assert sorted(os.listdir(settings.OUT)) == list("0123")
             assert answers == list(map(stamp, range(4)))
         """,
-        settings="import datetime, os\nOUT = f'out/{datetime.datetime.now():%Y%m%d-%H%M%S-%f}'\nos.makedirs(OUT)",
+        settings="import datetime, os\nOUT = f'out/{datetime.datetime.now().isoformat()}'\nos.makedirs(OUT)",
     )
     assert (ended.returncode, "warning" in ended.stderr) == (0, False), ended.stderr
     assert list(tmp_path.glob(".polaris/runs/*/values.pickle")) == []
@@ -173,6 +174,8 @@ def test_a_random_name_is_refused_before_any_call_and_both_repairs_work(script: 
     [
         ("b|c|a", "a|b|c", "ADOPT"),
         ({"at": 1.5, "name": "a"}, {"at": 0.5, "name": "a"}, "ADOPT"),
+        (f"out/{date.today():%Y%m%d}-120100", f"out/{date.today():%Y%m%d}-120059", "ADOPT"),
+        (f"tmp/{date.today():%Y%m%d}120001734512", f"tmp/{date.today():%Y%m%d}120001204518", "REFUSE"),
         (41873, 36104, "KEEP"),
         ("cuda:1", "cuda:0", "KEEP"),
         (["a.txt", "b.txt"], ["a.txt"], "KEEP"),

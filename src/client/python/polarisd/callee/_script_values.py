@@ -34,6 +34,8 @@ RANDOM_CHARACTERS_MIN = 6
 """Two values count as random if they differ in this many places. Two ports differ in fewer."""
 CLOCK_SECONDS_MAX = 7 * 24 * 3600
 """An integer this close to the Unix time counts as a reading of the clock."""
+MINUTE_DIGITS = 4
+"""Minutes and seconds. A time that differs in more of its last digits has microseconds, which may make a file's name unique."""
 _PROCESS_VARIABLES = re.compile(b"POLARIS_SLOT|OMP_NUM_THREADS")
 _DIGITS = re.compile("[0-9]")
 
@@ -100,7 +102,7 @@ def _choice(own: Any, sent: Any) -> _Choice:
     if type(own) in _CONTAINERS:
         return _Choice.KEEP
     if _are_times(own, sent):
-        return _Choice.ADOPT
+        return _Choice.REFUSE if _may_name_file(str(own), str(sent)) and not isinstance(own, int) else _Choice.ADOPT
     places = sum(one != other for one, other in itertools.zip_longest(str(own), str(sent)))
     return _Choice.REFUSE if places >= RANDOM_CHARACTERS_MIN else _Choice.KEEP
 
@@ -110,6 +112,12 @@ def _are_times(own: object, sent: object) -> bool:
     if isinstance(own, int):
         return abs(own - time.time()) < CLOCK_SECONDS_MAX
     return time.strftime("%Y") in str(own) and _DIGITS.sub("0", str(own)) == _DIGITS.sub("0", str(sent))
+
+
+def _may_name_file(own: str, sent: str) -> bool:
+    """Whether two times are exact enough for unique names. A text with a colon counts as no name."""
+    rest = own[len(os.path.commonprefix([own, sent])) :]
+    return ":" not in own and len(_DIGITS.findall(rest)) > MINUTE_DIGITS
 
 
 def _module_of(name: str | None, function: object) -> Any:
