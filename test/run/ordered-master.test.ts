@@ -41,8 +41,6 @@ async function expectOrderAfterRetry(points: number): Promise<void> {
 
 test('the rows of a retried point come before those of later points', () => expectOrderAfterRetry(20));
 
-test(
-  'a job runs to its end although a failed point holds back more outputs than it may store',
-  { ...nightly(), timeout: 240_000 },
-  () => expectOrderAfterRetry(OUTPUTS_PER_JOB_MAX + 1_000),
+test('a job runs to its end although a failed point holds back more outputs than it may store', nightly(), () =>
+  expectOrderAfterRetry(OUTPUTS_PER_JOB_MAX + 1_000),
 );

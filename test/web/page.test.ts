@@ -196,6 +196,8 @@ describe('the web page', needs('chromium'), () => {
     });
     const requests: string[] = [];
     const note = (request: { url: () => string }): void => void requests.push(request.url());
+    // The open page polls its node.
+    await page().goto('about:blank');
     page().on('request', note);
     await page().goto(`file://${saved}`);
     await page().getByRole('heading', { name: 'Unlock pages done' }).waitFor();
