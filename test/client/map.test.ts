@@ -341,7 +341,7 @@ test('an at-most-once call whose last job was deleted needs again, even after an
   expect(await call({ options: {} })).toEqual({ answers: [1, 2] });
 });
 
-test('in Python, a call runs all rows right after the last answer of the same call', needs('python3'), () => {
+test('in Python, a call runs all rows right after the last answer of the same call', nightly(needs('python3')), () => {
   // The last answer arrives a moment before its job ends, and about one call in five falls into that moment.
   const script = `import sys, polarisd
 client = polarisd.PolarisClient(sys.argv[1])

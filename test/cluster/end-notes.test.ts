@@ -14,6 +14,7 @@ import { runJobType } from '../../src/client/testing/index.ts';
 import { PolarisClient, runner, type TaskContext } from '../../src/index.ts';
 import { polarisIn } from '../run/in-process.ts';
 import { testDirectory } from '../support/test-directory.ts';
+import { casesOfTier } from '../support/tiers.ts';
 import { voters } from './harness.ts';
 
 const DOUBT = 'work() returned rows, which are not part of the result';
@@ -95,19 +96,22 @@ test('job wait, job result, the webhook and onComplete name a doubt', async () =
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual(notes);
 });
 
-test.each(['a node', 'a runner', 'runJobType'])('on %s, a lookup has the prices of its job', async (where) => {
-  const { entry, url, client } = await nodeWith('priced', PRICED, where === 'a node' ? 2 : 0);
-  const module = await import(entry);
-  if (where === 'a runner') startRunner(url, { priced: module.Client });
-  const centsOf = async (cents: number): Promise<unknown> => {
-    const job = { start: 0, end: 2, metadata: { cents } };
-    if (where === 'runJobType') return (await runJobType(module, job)).rows;
-    const { id } = await client.wait((await client.submit({ name: 'priced', ...job })).id);
-    return Array.from(await client.results.load(id), (row) => ({ cents: Number(row['cents']) }));
-  };
-  const found = [await centsOf(250), ...(await Promise.all([centsOf(300), centsOf(350)]))];
-  expect(found).toEqual([250, 300, 350].map((cents) => [{ cents }, { cents }]));
-});
+test.each(casesOfTier(['a node', 'a runner', 'runJobType']))(
+  'on %s, a lookup has the prices of its job',
+  async (where) => {
+    const { entry, url, client } = await nodeWith('priced', PRICED, where === 'a node' ? 2 : 0);
+    const module = await import(entry);
+    if (where === 'a runner') startRunner(url, { priced: module.Client });
+    const centsOf = async (cents: number): Promise<unknown> => {
+      const job = { start: 0, end: 2, metadata: { cents } };
+      if (where === 'runJobType') return (await runJobType(module, job)).rows;
+      const { id } = await client.wait((await client.submit({ name: 'priced', ...job })).id);
+      return Array.from(await client.results.load(id), (row) => ({ cents: Number(row['cents']) }));
+    };
+    const found = [await centsOf(250), ...(await Promise.all([centsOf(300), centsOf(350)]))];
+    expect(found).toEqual([250, 300, 350].map((cents) => [{ cents }, { cents }]));
+  },
+);
 
 test('the failure of a runner has its cause', async () => {
   const { url, client } = await nodeWith('lossy', LOSSY, 0);

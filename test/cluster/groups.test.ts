@@ -10,6 +10,7 @@ import { runner } from '../../src/client/runner/runner.ts';
 import { groupInLoop } from '../data/groups/plain-loop.ts';
 import { polarisIn } from '../run/in-process.ts';
 import { testDirectory } from '../support/test-directory.ts';
+import { nightly } from '../support/tiers.ts';
 import { jobsFor, startCluster, voters, worker } from './harness.ts';
 
 const FOLDER = join(jobsFor('groups')[1]!, 'sales');
@@ -64,7 +65,7 @@ test('kills of a worker and of the leader change no group, and neither does a ru
   expect(parseLines(stdout)).toEqual(inLoop(end));
 });
 
-test('a local run sends the job type, and gives the same groups', async () => {
+test('a local run sends the job type, and gives the same groups', nightly(), async () => {
   const { exit, stdout, stderr } = await polarisIn(testDirectory(), [
     'run',
     FOLDER,

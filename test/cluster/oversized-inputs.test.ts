@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import type { ClusterStatus } from '../../src/protocol/api/cluster.ts';
+import { nightly } from '../support/tiers.ts';
 import { type ClusterFixture, jobsFor, shareCluster, startCluster, voters } from './harness.ts';
 
 const [JSONL, CSV] = ['application/x-ndjson', 'text/csv'];
@@ -40,7 +41,7 @@ async function untilUpgraded(fixture: ClusterFixture): Promise<void> {
   });
 }
 
-test('three voters keep their leader while it refuses each oversized input', async () => {
+test('three voters keep their leader while it refuses each oversized input', nightly(), async () => {
   const fixture = await startCluster(voters(0));
   await untilUpgraded(fixture);
   const { cluster } = fixture;

@@ -157,8 +157,11 @@ test('the map of the guide yields its answers', nightly(needs('python3')), async
   );
 });
 
-test('map raises at a failed row, and the same call runs only what has no answer', needs('python3'), async () => {
-  await run(`
+test(
+  'map raises at a failed row, and the same call runs only what has no answer',
+  nightly(needs('python3')),
+  async () => {
+    await run(`
 import os, sys, time
 from polarisd import PolarisClient, PolarisError, RowFailed
 HERE = ${JSON.stringify(dir)}
@@ -182,7 +185,8 @@ if __name__ == "__main__":
     assert open("calls").read() == "crash\\n"
     assert list(call(ROWS[:5], chunk=2)) == ROWS[:5]
     assert len(polaris.list(name="./program.py:echo")) == 2`);
-});
+  },
+);
 
 test(
   'polarisd.map pauses its job on a cluster when it is closed, and the same call continues it',

@@ -27,6 +27,7 @@ import { project } from '../client/code-project.ts';
 import { value } from '../data/plain-values.ts';
 import { needs } from '../support/needs.ts';
 import { barePython } from '../support/python-interpreter.ts';
+import { casesOfTier, nightly } from '../support/tiers.ts';
 import { namespacePerTest } from './namespaces.ts';
 
 const cluster = namespacePerTest();
@@ -299,7 +300,7 @@ async function resultWith(rows: readonly object[]): Promise<string> {
 
 const SOURCES = ['a file', 'several files', 'a mixed column', 'stored rows', 'a result', 'a mixed result'];
 
-test.each([...SOURCES, 'appended rows', 'appended lines'])(
+test.each(casesOfTier([...SOURCES, 'appended rows', 'appended lines'], 4))(
   'code, programs and requests get the JSON of %s',
   async (kind) => {
     const { client } = cluster();
@@ -347,7 +348,7 @@ test.each([...SOURCES, 'appended rows', 'appended lines'])(
   },
 );
 
-test('a job over a stream gets the keys of each append, also after a merge and a new column', async () => {
+test('a job over a stream gets the keys of each append, also after a merge and a new column', nightly(), async () => {
   const { client } = cluster();
   const { streams } = client;
   const asLines = (rows: object[]) => Buffer.from(rows.map((row) => JSON.stringify(row)).join('\n'));
@@ -434,43 +435,46 @@ test('an undefined field of a stored row is missing, and a download has null for
   expect([...table.getChild('a')!]).toEqual([null, 2n, null]);
 });
 
-test.each(['a file', 'a mixed column', 'a stream', 'a mixed result'])('a runner gets the rows of %s', async (kind) => {
-  const { client, url, namespace } = cluster();
-  const asWritten = kind.startsWith('a mixed');
-  const rows = asWritten ? [{ v: 5 }, { v: '5' }, { v: null }, {}] : SPARSE;
-  const lines = rows.map((row) => JSON.stringify(row)).join('\n');
-  let input = 'rows';
-  if (kind === 'a stream') {
-    await client.streams.append(input, rows);
-    await client.streams.seal(input);
-  } else if (kind === 'a mixed result') input = await resultWith(rows);
-  else await client.datasets.put(input, Buffer.from(lines), { contentType: MEDIA_TYPES.jsonl, asWritten });
-  const got: unknown[] = [];
-  const names = new Set<unknown>();
-  const plain = async (task: TaskContext) => {
-    for await (const { row } of task.rows()) got.push(row);
-  };
-  const arrow = async (task: TaskContext) => {
-    for await (const { batch } of task.batches()) for (const name of batch.schema.names) names.add(name);
-  };
-  const stop = new AbortController();
-  const running = runner({ urls: [url], namespace, worker: 'app', types: { plain, arrow }, signal: stop.signal });
-  try {
-    const offered = async () => (await client.workers()).flatMap(({ jobTypes }) => jobTypes);
-    await expect.poll(offered, { timeout: 60_000 }).toEqual(expect.arrayContaining(['plain', 'arrow']));
-    for (const name of ['plain', 'arrow']) {
-      const { state, reason } = await client.wait((await client.submit({ name, input })).id);
-      expect(state, reason ?? '').toBe('done');
+test.each(casesOfTier(['a file', 'a mixed column', 'a stream', 'a mixed result'], 2))(
+  'a runner gets the rows of %s',
+  async (kind) => {
+    const { client, url, namespace } = cluster();
+    const asWritten = kind.startsWith('a mixed');
+    const rows = asWritten ? [{ v: 5 }, { v: '5' }, { v: null }, {}] : SPARSE;
+    const lines = rows.map((row) => JSON.stringify(row)).join('\n');
+    let input = 'rows';
+    if (kind === 'a stream') {
+      await client.streams.append(input, rows);
+      await client.streams.seal(input);
+    } else if (kind === 'a mixed result') input = await resultWith(rows);
+    else await client.datasets.put(input, Buffer.from(lines), { contentType: MEDIA_TYPES.jsonl, asWritten });
+    const got: unknown[] = [];
+    const names = new Set<unknown>();
+    const plain = async (task: TaskContext) => {
+      for await (const { row } of task.rows()) got.push(row);
+    };
+    const arrow = async (task: TaskContext) => {
+      for await (const { batch } of task.batches()) for (const name of batch.schema.names) names.add(name);
+    };
+    const stop = new AbortController();
+    const running = runner({ urls: [url], namespace, worker: 'app', types: { plain, arrow }, signal: stop.signal });
+    try {
+      const offered = async () => (await client.workers()).flatMap(({ jobTypes }) => jobTypes);
+      await expect.poll(offered, { timeout: 60_000 }).toEqual(expect.arrayContaining(['plain', 'arrow']));
+      for (const name of ['plain', 'arrow']) {
+        const { state, reason } = await client.wait((await client.submit({ name, input })).id);
+        expect(state, reason ?? '').toBe('done');
+      }
+    } finally {
+      stop.abort();
+      await running;
     }
-  } finally {
-    stop.abort();
-    await running;
-  }
-  expect(show(got)).toBe(show(rows));
-  expect([...names]).toEqual(Object.keys(rows[0]!));
-});
+    expect(show(got)).toBe(show(rows));
+    expect([...names]).toEqual(Object.keys(rows[0]!));
+  },
+);
 
-test('a result as the next input', async () => {
+test('a result as the next input', nightly(), async () => {
   const { client } = cluster();
   const row = await accepted((one) => {
     class Client {
@@ -509,7 +513,7 @@ test('a result as the next input', async () => {
 
 test(
   'the rows of a result with different keys, for a table, for Arrow code and for Python',
-  needs('python3'),
+  nightly(needs('python3')),
   async () => {
     const { client } = cluster();
     const rows = [{ a: '5', b: null }, { b: { x: 2n, y: new Date(5) }, a: 5 }, { b: { y: 'n/a' } }];

@@ -30,6 +30,7 @@ const WHOLE = { depth: null, maxStringLength: null, maxArrayLength: null, breakL
 
 const CLIENT = `import { appendFileSync } from 'node:fs';
 import { inspect } from 'node:util';
+import { nightly } from '../support/tiers.ts';
 
 const WHOLE = { ...${JSON.stringify(WHOLE)}, breakLength: Infinity };
 
@@ -196,7 +197,7 @@ function corrected({ input, seen }: Outcome): string[] {
   return seen.map((line) => line && correct(line)).sort();
 }
 
-test('generated rows reach job code and CSV as they do in the last release', needs('release'), async () => {
+test('generated rows reach job code and CSV as they do in the last release', nightly(needs('release')), async () => {
   const [released, present] = await Promise.all([runJobs(String(process.env['RELEASE'])), runJobs(PACKAGE_DIR)]);
   for (const [at, outcome] of released.entries()) {
     const { name, seen, csv } = outcome;

@@ -240,7 +240,7 @@ describe('a backfill', needs('postgres'), () => {
   const valuesOf = async (table: string) =>
     (await server.query(`SELECT n FROM ${table} ORDER BY id`)).map(({ n }) => n).join();
 
-  test('takes a repaired statement and a new password, and is known in a new folder', async () => {
+  test('takes a repaired statement and a new password, and is known in a new folder', nightly(), async () => {
     const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
     await create('a');
     const call = (place: typeof cluster, password: string, value: string, ...flags: readonly string[]) =>

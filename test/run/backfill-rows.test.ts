@@ -82,7 +82,7 @@ describe('a backfill', needs('postgres'), () => {
     },
   );
 
-  test('names the amended statement of an earlier round in the last line of --catch-up', async () => {
+  test('names the amended statement of an earlier round in the last line of --catch-up', nightly(), async () => {
     await db.query('CREATE TABLE a (id int PRIMARY KEY, n int); INSERT INTO a VALUES (1, 0), (2, 0), (3, 0)');
     const dir = testDirectory();
     expect((await backfill(dir, 'a', '--option', 'pauseAfter=1')).exit).toBe(7);

@@ -7,6 +7,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { namespacePerTest } from '../cluster/namespaces.ts';
 import { testDirectory } from '../support/test-directory.ts';
+import { nightly } from '../support/tiers.ts';
 import { polarisIn } from './in-process.ts';
 
 /** Adds up the column `n` of its input or its points, each times the sum of that column in its table. */
@@ -146,7 +147,7 @@ test('a replaced planned dataset starts a job over that has done no row', async 
   expect(await run()).toMatchObject(printed(30, /the dataset "sales" has changed since job/));
 });
 
-test('a local run takes the result of another run of its folder', async () => {
+test('a local run takes the result of another run of its folder', nightly(), async () => {
   const run = (fields: string) => polaris(`run ./sum -o csv${fields}`, {});
   const [, id] = /\(job (\S+)\)\n$/.exec((await run('')).stderr) ?? [];
   const fields = ` rows=${id}.result table=${id}.result`;

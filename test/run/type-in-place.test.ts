@@ -167,7 +167,7 @@ test('TypeScript loads as under tsx, and only an edit that can change an answer 
   expect(await run(dir)).toMatchObject({ exit: 0, stdout: 'values,folder\na-commonjs a-commonjs,c\n' });
 });
 
-test('--amend continues a type with a Master, whose old code is gone', async () => {
+test('--amend continues a type with a Master, whose old code is gone', nightly(), async () => {
   const dir = project(TYPED);
   await run(dir, FAILS);
   writeFileSync(join(dir, 'src/text.ts'), "export const text = 'b';");

@@ -19,7 +19,7 @@ import { Workload } from './clusters/workload.ts';
 import { LAST_FORMAT, RELEASED_FORMATS, readFixture, writeTree } from './fixtures.ts';
 import { environmentAfter } from './recording-day.ts';
 
-const CLUSTERS_IN_GATE = [1, 12];
+const CLUSTERS_IN_GATE = [1];
 const BACKUPS_IN_GATE = [LAST_FORMAT];
 
 function environmentOf(format: number, { idle }: ClusterRecord): NodeJS.ProcessEnv {

@@ -13,7 +13,7 @@ import { PolarisClient } from '../../src/client/polaris-client.ts';
 import type { FailuresJson } from '../../src/protocol/api/jobs.ts';
 import { shareCluster, startCluster, voters, worker } from '../cluster/harness.ts';
 import { needs } from '../support/needs.ts';
-import { nightly } from '../support/tiers.ts';
+import { casesOfTier, nightly } from '../support/tiers.ts';
 import { openBrowser } from './browser.ts';
 
 describe('the web page', needs('chromium'), () => {
@@ -366,46 +366,49 @@ describe('the web page', needs('chromium'), () => {
     expect(errors).toEqual([]);
   });
 
-  test.each(['signs out', 'loses the token'])('the next user sees nothing of one who %s, in any tab', async (end) => {
-    const token = async (...words: readonly string[]): Promise<string> =>
-      (await fixture().polaris(['token', ...words, '--token-file', file('admin')])).stdout.trim();
-    const name = end.replaceAll(' ', '-');
-    const first = await token('create', name, '--role', 'read');
-    const next = await token('create', `after-${name}`, '--role', 'read', '--namespace', 'other');
-    const context = await must(browser, 'it is started').newContext({ baseURL: fixture().cluster.url('n1') });
-    onTestFinished(() => context.close());
-    context.setDefaultTimeout(120_000);
-    const [tab, other] = [await context.newPage(), await context.newPage()];
-    const signIn = async (secret: string): Promise<void> => {
-      await tab.getByRole('textbox', { name: 'Access token' }).fill(secret);
-      await tab.getByRole('button', { name: 'Continue' }).click();
-    };
-    await tab.goto('/#/jobs');
-    await signIn(first);
-    await tab.getByRole('link', { name: 'Unlock pages' }).waitFor();
-    await other.goto('/#/jobs');
-    await other.getByRole('link', { name: 'Unlock pages' }).waitFor();
-    // The list stays in the page's memory while another view is shown.
-    await tab.getByRole('link', { name: 'Workers' }).click();
-    await tab.getByRole('heading', { name: 'Workers' }).waitFor();
+  test.each(casesOfTier(['signs out', 'loses the token']))(
+    'the next user sees nothing of one who %s, in any tab',
+    async (end) => {
+      const token = async (...words: readonly string[]): Promise<string> =>
+        (await fixture().polaris(['token', ...words, '--token-file', file('admin')])).stdout.trim();
+      const name = end.replaceAll(' ', '-');
+      const first = await token('create', name, '--role', 'read');
+      const next = await token('create', `after-${name}`, '--role', 'read', '--namespace', 'other');
+      const context = await must(browser, 'it is started').newContext({ baseURL: fixture().cluster.url('n1') });
+      onTestFinished(() => context.close());
+      context.setDefaultTimeout(120_000);
+      const [tab, other] = [await context.newPage(), await context.newPage()];
+      const signIn = async (secret: string): Promise<void> => {
+        await tab.getByRole('textbox', { name: 'Access token' }).fill(secret);
+        await tab.getByRole('button', { name: 'Continue' }).click();
+      };
+      await tab.goto('/#/jobs');
+      await signIn(first);
+      await tab.getByRole('link', { name: 'Unlock pages' }).waitFor();
+      await other.goto('/#/jobs');
+      await other.getByRole('link', { name: 'Unlock pages' }).waitFor();
+      // The list stays in the page's memory while another view is shown.
+      await tab.getByRole('link', { name: 'Workers' }).click();
+      await tab.getByRole('heading', { name: 'Workers' }).waitFor();
 
-    const reloads = Promise.all([tab, other].map((one) => one.waitForEvent('load')));
-    if (end === 'signs out') await tab.getByRole('button', { name: 'Sign out' }).click();
-    else {
-      await token('revoke', name);
-      for (const one of [tab, other]) await one.evaluate('document.dispatchEvent(new Event("visibilitychange"))');
-    }
-    await reloads;
-    await other.getByRole('textbox', { name: 'Access token' }).waitFor();
-    // No answer replaces the list, so the view shows what the page has kept.
-    await tab.route('**/v1/jobs*', () => {});
-    await signIn(next);
-    await tab.getByRole('button', { name: 'Sign out' }).waitFor();
-    await tab.getByRole('link', { name: 'Jobs', exact: true }).click();
-    await tab.getByRole('heading', { name: 'Jobs' }).waitFor();
-    expect(await tab.content()).not.toContain('Unlock pages');
-    expect(await tab.evaluate('localStorage.length + sessionStorage.length')).toBe(0);
-  });
+      const reloads = Promise.all([tab, other].map((one) => one.waitForEvent('load')));
+      if (end === 'signs out') await tab.getByRole('button', { name: 'Sign out' }).click();
+      else {
+        await token('revoke', name);
+        for (const one of [tab, other]) await one.evaluate('document.dispatchEvent(new Event("visibilitychange"))');
+      }
+      await reloads;
+      await other.getByRole('textbox', { name: 'Access token' }).waitFor();
+      // No answer replaces the list, so the view shows what the page has kept.
+      await tab.route('**/v1/jobs*', () => {});
+      await signIn(next);
+      await tab.getByRole('button', { name: 'Sign out' }).waitFor();
+      await tab.getByRole('link', { name: 'Jobs', exact: true }).click();
+      await tab.getByRole('heading', { name: 'Jobs' }).waitFor();
+      expect(await tab.content()).not.toContain('Unlock pages');
+      expect(await tab.evaluate('localStorage.length + sessionStorage.length')).toBe(0);
+    },
+  );
 });
 
 async function downloaded(page: Page, name: string): Promise<string> {

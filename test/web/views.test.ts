@@ -8,6 +8,7 @@ import { must } from '../../src/base/assert.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { failedOf, jobOf, lineOf, workerOf } from '../cli/fake-io.ts';
 import { needs } from '../support/needs.ts';
+import { casesOfTier, nightly } from '../support/tiers.ts';
 import { openBrowser } from './browser.ts';
 import { typeOf } from './forms.ts';
 import { LARGE_JOB, largeAnswer } from './large-state.ts';
@@ -74,7 +75,7 @@ describe('a view of the web page', needs('chromium'), () => {
     expect(await requestsOfClicks(page, 'Pause', 'Resume')).toEqual(['pause', 'pause', 'pause,resume']);
   });
 
-  test('a double click on Drain does not undo it', async () => {
+  test('a double click on Drain does not undo it', nightly(), async () => {
     let worker = workerOf();
     const page = await open('workers', {
       workers: () => ({ workers: [worker], next: null }),
@@ -92,11 +93,13 @@ describe('a view of the web page', needs('chromium'), () => {
     );
   });
 
-  test.each([
-    ['a job', JOB, /at this speed.*In progress\s+[\d,]+ tasks/s, /at this speed|\d tasks|\d in progress/],
-    ['the list of jobs', 'jobs', / left/, / left|\/s\b/],
-    ['Home', '', / left/, / left/],
-  ])('without a leader, %s has a note instead of speeds and tasks', async (_, place, moving, outdated) => {
+  test.each(
+    casesOfTier([
+      ['a job', JOB, /at this speed.*In progress\s+[\d,]+ tasks/s, /at this speed|\d tasks|\d in progress/],
+      ['the list of jobs', 'jobs', / left/, / left|\/s\b/],
+      ['Home', '', / left/, / left/],
+    ]),
+  )('without a leader, %s has a note instead of speeds and tasks', async (_, place, moving, outdated) => {
     let leader: string | null = 'n2';
     const page = await open(place, { cluster: () => ({ ...usual('cluster'), leader }) });
     const text = (): Promise<string | null> => page.locator('main').textContent();

@@ -280,10 +280,12 @@ test('a repaired file needs no choice, and an overwritten one does', nightly(), 
   expect(await run({ POLARIS_RERUN: 'amend' })).toMatchObject({ code: 0, calls: ['1'] });
 });
 
-test.each([
-  ['map', 'await map(rows, speak, { concurrency: 1 })'],
-  ['mapIterable', 'mapIterable(rows, speak, { buffersize: 1 })'],
-])('%s delivers no answer whose file was overwritten', async (_, answers) => {
+test.each(
+  casesOfTier([
+    ['map', 'await map(rows, speak, { concurrency: 1 })'],
+    ['mapIterable', 'mapIterable(rows, speak, { buffersize: 1 })'],
+  ]),
+)('%s delivers no answer whose file was overwritten', async (_, answers) => {
   const { run, write } = project(`
     import fs from 'node:fs';
     const rows = [0, 1];

@@ -52,7 +52,7 @@ test('an effect that is not awaited is lost, and the report names its place', as
   );
 });
 
-test('a loop over rows is interrupted at each row', async () => {
+test('a loop over rows is interrupted at each row', nightly(), async () => {
   const work = 'for await (const { point } of task.rows()) void appendFile(file, point + END);';
   const report = await check(work, { input: [{ id: 1 }, { id: 2 }] });
   expect(report.lost).toMatch(
@@ -111,7 +111,7 @@ test('an idempotent effect happens exactly once, and repeats nothing if a machin
   expect(report).toMatchObject({ delivery: 'exactly-once', lost: null, repeated: null });
 });
 
-test('with at-most-once nothing is repeated, and what is missing is listed as uncertain', async () => {
+test('with at-most-once nothing is repeated, and what is missing is listed as uncertain', nightly(), async () => {
   const work = 'for await (const point of task.points()) await appendFile(file, point + END);';
   const report = await check(work, { options: { delivery: 'at-most-once', commitEvery: 1 } });
   expect(report).toMatchObject({ delivery: 'at-most-once', lost: null, repeated: null });
@@ -185,7 +185,7 @@ test('what a check cannot judge is refused with the reason', async () => {
   await refused({}, 'throw new Error("no database")').toThrow('the job failed 3 times at point 0: no database');
 });
 
-test('a job type in TypeScript is checked by its folder', async () => {
+test('a job type in TypeScript is checked by its folder', nightly(), async () => {
   const [folder, file] = [join(dir, 'typed'), join(dir, 'typed-effects')];
   mkdirSync(folder);
   writeFileSync(

@@ -13,6 +13,7 @@ import {
 import { expect, test } from 'vitest';
 import { checkDelivery, runJobType } from '../../../src/client/testing/index.ts';
 import type { PointCall, TaskContext } from '../../../src/jobtype/client.ts';
+import { nightly } from '../../support/tiers.ts';
 
 function clientOf(call: (call: PointCall, task: TaskContext) => unknown) {
   return class {
@@ -95,7 +96,7 @@ test('a value of `each` without a concurrency belongs to the Client', async () =
   await expect(runJobType(Object.assign(Own, { each: { concurrency: 0 } }), { end: 1 })).rejects.toThrow('from 1 to');
 });
 
-test('checkDelivery finds that a crash repeats a call, and loses none', async () => {
+test('checkDelivery finds that a crash repeats a call, and loses none', nightly(), async () => {
   const outbox = resolve('outbox');
   mkdirSync('mail');
   writeFileSync(

@@ -10,6 +10,7 @@ import { archiveCode } from '../../../src/client/code/archive-code.ts';
 import { loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { readVersion } from '../../../src/worker/jobhost/node/type-version.ts';
 import { testDirectory } from '../../support/test-directory.ts';
+import { casesOfTier } from '../../support/tiers.ts';
 import { Bench } from './harness.ts';
 import { BUNDLED_DIR } from './paths.ts';
 
@@ -293,11 +294,13 @@ describe('the version', () => {
     expect((await editedImports(project.compiledDir)).size).toBe(0);
   });
 
-  test.each([
-    ['imports', 'ts', "import * as prices from '../../price';", 'prices'],
-    ['requires while it works', 'js', "const name = 'price';", "require('../../' + name)"],
-    ['imports while it works', 'mjs', "const name = 'price.mjs';", "(await import('../../' + name))"],
-  ])(
+  test.each(
+    casesOfTier([
+      ['imports', 'ts', "import * as prices from '../../price';", 'prices'],
+      ['requires while it works', 'js', "const name = 'price';", "require('../../' + name)"],
+      ['imports while it works', 'mjs', "const name = 'price.mjs';", "(await import('../../' + name))"],
+    ]),
+  )(
     'keeps a named local run from printing its result after an edit of a file that the type %s',
     (_how, kind, head, prices) => {
       const exported = (name: string): string => (kind === 'js' ? `exports.${name} =` : `export const ${name} =`);

@@ -130,7 +130,7 @@ def test_a_local_worker_has_the_values_that_the_import_of_the_script_has_compute
     assert list(tmp_path.glob(".polaris/runs/*/values.pickle")) == []
 
 
-@pytest.mark.parametrize("own", ["tempfile.mkdtemp()", "os.environ.get('POLARIS_SLOT', 'none')"])
+@pytest.mark.parametrize("own", ["tempfile.mkdtemp()", pytest.param("os.environ.get('POLARIS_SLOT', 'none')", marks=pytest.mark.nightly)])
 def test_a_worker_keeps_a_value_that_is_meant_for_one_process(script: Script, tmp_path_factory: pytest.TempPathFactory, own: str) -> None:
     ended = script(
         f"""

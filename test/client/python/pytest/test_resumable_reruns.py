@@ -139,7 +139,11 @@ def test_a_function_that_changes_the_memory_of_the_script_is_not_skipped_unasked
 
 @pytest.mark.parametrize(
     "opening",
-    ['open(path, "wb", buffering=0)', 'open(path, "ab", buffering=0)', 'os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC), "wb")'],
+    [
+        'open(path, "wb", buffering=0)',
+        pytest.param('open(path, "ab", buffering=0)', marks=pytest.mark.nightly),
+        pytest.param('os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC), "wb")', marks=pytest.mark.nightly),
+    ],
 )
 def test_an_output_without_a_buffer_or_a_name_may_not_lose_the_done_rows(project, opening):
     if "fdopen" in opening and not os.path.exists("/proc/self/fd"):

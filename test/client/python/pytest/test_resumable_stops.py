@@ -49,7 +49,7 @@ def test_a_row_that_crashes_its_process_is_named_and_the_others_run(project, buf
     assert len({row for run in runs for row in run.calls}) == 29, runs
 
 
-@pytest.mark.parametrize("delivery", ["at-least-once", "at-most-once"])
+@pytest.mark.parametrize("delivery", [pytest.param("at-least-once", marks=pytest.mark.nightly), "at-most-once"])
 def test_only_an_at_most_once_loop_stops_when_its_node_is_lost(project, delivery):
     project.write(f"""
         def visit(row):

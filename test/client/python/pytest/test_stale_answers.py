@@ -42,6 +42,7 @@ def test_a_map_runs_anew_once_a_script_has_ended_well_with_its_answers(project):
     assert (tuesday.stdout, tuesday.stderr) == ("2 2 2", ""), tuesday
 
 
+@pytest.mark.nightly
 def test_a_tolerated_row_is_retried_by_the_same_call_and_keeps_no_answers_for_the_next_night(project):
     project.write(SCRIPT.format(call=MAP.replace("options", "return_exceptions=True, options"), **NIGHTLY))
     project.run("monday", PRICE="1", BAD="2")

@@ -27,6 +27,7 @@ with open(args.out, "w") as out, polarisd.resumable(ThreadPoolExecutor(1), paral
     assert (project.folder / "answers.txt").read_text() == "small 0\nsmall 1\nsmall 2\n"
 
 
+@pytest.mark.nightly
 def test_the_outputs_of_a_killed_container_are_no_edits(project):
     project.write("""
 from pathlib import Path
