@@ -44,7 +44,7 @@ const linesOf = (file: string): string[] => readFileSync(file, 'utf8').split('\n
 
 async function untilStill(id: string) {
   const { client } = namespace();
-  await expect.poll(async () => (await client.show(id)).state, { timeout: 60_000 }).not.toMatch(/pending|running/);
+  await expect.poll(async () => (await client.show(id)).state).not.toMatch(/pending|running/);
   return client.show(id);
 }
 
@@ -125,7 +125,7 @@ describe('task.each', () => {
   async function spend(call: string) {
     const { job, client, notes } = await run(eachClient(call), { options: { budget: { requests: 30 } } });
     writeFileSync(`${notes}.paused`, '');
-    await expect.poll(async () => (await client.map(job.id)).taskCount, { timeout: 60_000 }).toBe(0);
+    await expect.poll(async () => (await client.map(job.id)).taskCount).toBe(0);
     const { state, progress, spent } = await client.show(job.id);
     return { state, done: progress.done, requests: spent?.['requests'] ?? 0, calls: linesOf(notes).length };
   }

@@ -143,6 +143,6 @@ test.each([
   const { url, client } = await nodeWith('lossy', LOSSY, 0);
   startRunner(url, { lossy });
   const { id } = await client.submit({ name: 'lossy', start: 0, end: 1 });
-  await expect.poll(async () => (await client.show(id)).state, { timeout: 30_000 }).toBe('done');
+  await expect.poll(async () => (await client.show(id)).state).toBe('done');
   expect((await client.show(id)).doubts).toEqual([{ kind: 'error', text: expect.stringContaining(text) }]);
 });

@@ -143,7 +143,7 @@ test('the fields of a submit, a change and a schedule', async () => {
   }`);
   // The job pauses after its first point, so that the second one gets the change.
   const waiting = await client.submit({ code, start: 0, end: 2, options: { pauseAfter: 1 } });
-  await expect.poll(async () => (await client.show(waiting.id)).state, { timeout: 60_000 }).toBe('paused');
+  await expect.poll(async () => (await client.show(waiting.id)).state).toBe('paused');
   const values = await accepted((one) => client.set(waiting.id, {}, { values: one as never }));
   const metadata = { values: values as never };
 
@@ -156,7 +156,7 @@ test('the fields of a submit, a change and a schedule', async () => {
   expectSame('json', (await reported(waiting))[1], values, 'set');
 
   await client.putSchedule('probe', { cron: '* * * * * *', job });
-  await expect.poll(async () => (await client.schedule('probe')).lastJob, { timeout: 60_000 }).not.toBeNull();
+  await expect.poll(async () => (await client.schedule('probe')).lastJob).not.toBeNull();
   const { lastJob } = await client.schedule('probe');
   await client.dropSchedule('probe');
   expectSame('json', (await reported({ id: lastJob! }))[0], values, 'schedule');
@@ -373,7 +373,7 @@ test('a job over a stream gets the keys of each append, also after a merge and a
   expect(show(await reported(early))).toBe(show([...rows, { id: 53 }]));
 
   // Without a merge, each append has a blob. Afterwards, fewer than half of them are left.
-  await expect.poll(storedBytes, { timeout: 60_000 }).toBeLessThan(2 * MERGED_MIN * blobBytesMin);
+  await expect.poll(storedBytes).toBeLessThan(2 * MERGED_MIN * blobBytesMin);
   rows.push({ id: 53, region: 'eu' });
   expect(show(await reported(await client.submit({ code: reportsRow(), input: 'rows' })))).toBe(show(rows));
   const code = jobType(`export class Probe {
@@ -460,7 +460,7 @@ test.each(casesOfTier(['a file', 'a mixed column', 'a stream', 'a mixed result']
     const running = runner({ urls: [url], namespace, worker: 'app', types: { plain, arrow }, signal: stop.signal });
     try {
       const offered = async () => (await client.workers()).flatMap(({ jobTypes }) => jobTypes);
-      await expect.poll(offered, { timeout: 60_000 }).toEqual(expect.arrayContaining(['plain', 'arrow']));
+      await expect.poll(offered).toEqual(expect.arrayContaining(['plain', 'arrow']));
       for (const name of ['plain', 'arrow']) {
         const { state, reason } = await client.wait((await client.submit({ name, input })).id);
         expect(state, reason ?? '').toBe('done');

@@ -67,7 +67,7 @@ async function sumOf(id: string): Promise<number> {
 
 async function pauseReason(id: string): Promise<string | null> {
   const { client } = current();
-  await expect.poll(async () => (await client.show(id)).state, { timeout: 60_000 }).toBe('paused');
+  await expect.poll(async () => (await client.show(id)).state).toBe('paused');
   return (await client.show(id)).reason;
 }
 
@@ -113,7 +113,7 @@ test('a Master reads no result and no dataset of another namespace', async () =>
     const { stdout, stderr } = await polaris(words, { POLARIS_URL: url });
     if (stdout === '') return stderr;
     const { id } = JSON.parse(stdout);
-    await expect.poll(async () => (await other.show(id)).state, { timeout: 60_000 }).toBe('paused');
+    await expect.poll(async () => (await other.show(id)).state).toBe('paused');
     const { reason } = await other.show(id);
     await other.cancel(id);
     return reason;
