@@ -18,6 +18,7 @@ import { MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
 import { bytesOfAll, SEED } from '../data/arbitrary.ts';
 import { programOf } from '../proof/release.ts';
 import { needs } from '../support/needs.ts';
+import { nightly } from '../support/tiers.ts';
 
 const NODE = 'n1';
 const ROWS = 120;
@@ -30,7 +31,6 @@ const WHOLE = { depth: null, maxStringLength: null, maxArrayLength: null, breakL
 
 const CLIENT = `import { appendFileSync } from 'node:fs';
 import { inspect } from 'node:util';
-import { nightly } from '../support/tiers.ts';
 
 const WHOLE = { ...${JSON.stringify(WHOLE)}, breakLength: Infinity };
 
