@@ -1,12 +1,17 @@
 // @module-tag process
 /** Inputs far beyond the limits end at those limits, and cost the cluster no election. */
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { TICK_MS } from '../../src/base/limits.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
+import { ELECTION_TICKS_MIN } from '../../src/node/core/replica/replica.ts';
 import type { ClusterStatus } from '../../src/protocol/api/cluster.ts';
+import { needs } from '../support/needs.ts';
 import { nightly } from '../support/tiers.ts';
-import { type ClusterFixture, jobsFor, shareCluster, startCluster, voters } from './harness.ts';
+import { type ClusterFixture, jobsFor, prepareCluster, shareCluster, voters } from './harness.ts';
 
 const [JSONL, CSV] = ['application/x-ndjson', 'text/csv'];
+const TURN_METER = new URL('../proof/turn-meter.mjs', import.meta.url).href;
 const TOO_WIDE = 'more than 4096 columns';
 
 function listOf(count: number, item: (at: number) => string): string {
@@ -41,25 +46,34 @@ async function untilUpgraded(fixture: ClusterFixture): Promise<void> {
   });
 }
 
-test('three voters keep their leader while it refuses each oversized input', nightly(), async () => {
-  const fixture = await startCluster(voters(0));
-  await untilUpgraded(fixture);
-  const { cluster } = fixture;
-  const leadership = async () => (await viewsOf(fixture)).map(({ leader, term }) => [leader, term]);
-  const api = `${cluster.url(await cluster.leader())}/v1`;
-  const before = await leadership();
-  for (const [name, type, line, error] of OVERSIZED) {
-    const body = Buffer.from(`${line()}\n`);
-    const head = Buffer.from(`${JSON.stringify({ name: 'many', contentType: type, bytes: body.length })}\n`);
-    const refusal = new RegExp(`^400 .*${error}`);
-    expect(await send(`${api}/datasets/one`, 'PUT', type, body), name).toMatch(refusal);
-    expect(await send(`${api}/streams/rows`, 'POST', type, body), name).toMatch(refusal);
-    const many = Buffer.concat([head, body]);
-    expect(await send(`${api}/datasets`, 'POST', 'application/vnd.polaris.tables', many), name).toContain(error);
-    expect(await send(`${api}/jobs`, 'POST', 'application/json', body), name).toMatch(/^413 .*BODY_TOO_LARGE/);
-    expect(await leadership(), name).toEqual(before);
-  }
-});
+/** The turns are measured in CPU time, since a busy machine causes elections by itself. */
+test(
+  'refusing an oversized input blocks a node for less than an election timeout',
+  nightly(needs('Linux')),
+  async () => {
+    const fixture = await prepareCluster(voters(0, ['n1']));
+    const { cluster } = fixture;
+    cluster.start('n1', ['env', `NODE_OPTIONS=--import=${TURN_METER}`]);
+    await untilUpgraded(fixture);
+    const api = `${cluster.url('n1')}/v1`;
+    const startedAt = Date.now();
+    for (const [name, type, line, error] of OVERSIZED) {
+      const body = Buffer.from(`${line()}\n`);
+      const head = Buffer.from(`${JSON.stringify({ name: 'many', contentType: type, bytes: body.length })}\n`);
+      const refusal = new RegExp(`^400 .*${error}`);
+      expect(await send(`${api}/datasets/one`, 'PUT', type, body), name).toMatch(refusal);
+      expect(await send(`${api}/streams/rows`, 'POST', type, body), name).toMatch(refusal);
+      const many = Buffer.concat([head, body]);
+      expect(await send(`${api}/datasets`, 'POST', 'application/vnd.polaris.tables', many), name).toContain(error);
+      expect(await send(`${api}/jobs`, 'POST', 'application/json', body), name).toMatch(/^413 .*BODY_TOO_LARGE/);
+    }
+    await cluster.signal('n1', 'SIGTERM');
+    const turns = [...readFileSync(cluster.logFile('n1'), 'utf8').matchAll(/"turnMs":(\d+),"beganAt":(\d+)/g)];
+    expect(turns).not.toEqual([]);
+    const lengthsMs = turns.filter(([, , beganAt]) => Number(beganAt) >= startedAt).map(([, ms]) => Number(ms));
+    expect(Math.max(...lengthsMs)).toBeLessThan(ELECTION_TICKS_MIN * TICK_MS);
+  },
+);
 
 describe('on one node', () => {
   const shared = shareCluster(voters(1, ['n1']), jobsFor('endless'));
