@@ -3,10 +3,11 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { PROGRAM } from '../../chaos/cluster.ts';
 import { OUTPUTS_PER_JOB_MAX } from '../../src/base/limits.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { nightly } from '../support/tiers.ts';
-import { polarisIn } from './in-process.ts';
+import { Call } from './calls.ts';
 
 /** Point 1 fails until the file `fixed` exists. The Master counts the rows that come in order. */
 const source = (dir: string) => `import { existsSync } from 'node:fs';
@@ -31,7 +32,9 @@ async function expectOrderAfterRetry(points: number): Promise<void> {
   const dir = testDirectory();
   mkdirSync(join(dir, 'type'));
   writeFileSync(join(dir, 'type/index.js'), source(dir));
-  const run = () => polarisIn(dir, ['run', './type', '--start', '0', '--end', String(points), '--slots', '2']);
+  const words = ['run', './type', '--start', '0', '--end', String(points), '--slots', '2'];
+  // A session of its own gets its share of a busy machine, which this many commits need.
+  const run = () => new Call(dir, [process.execPath, PROGRAM, ...words]).ended;
   const failed = await run();
   expect(failed.stderr).toContain(`${(points - 1).toLocaleString('en-US')} of`);
   writeFileSync(join(dir, 'fixed'), '');

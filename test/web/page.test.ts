@@ -427,8 +427,9 @@ async function violationsOn(page: Page, place: string): Promise<readonly string[
     await page.emulateMedia({ colorScheme });
     // Only contrasts depend on the colour scheme.
     const rules = colorScheme === 'dark' ? ", { runOnly: ['color-contrast'] }" : '';
+    // The word "Loading" fades in, and has no contrast meanwhile.
     const violations = await page.evaluate<readonly axe.Result[]>(
-      `axe.run(document${rules}).then(({ violations }) => violations)`,
+      `axe.run({ exclude: ['.loading'] }${rules}).then(({ violations }) => violations)`,
     );
     for (const { id, nodes } of violations) found.push(`${place} ${colorScheme}: ${id}: ${nodes[0]?.html}`);
   }
