@@ -254,10 +254,12 @@ test(
     bench.submit({ end: 40, options: { taskSize: 40, commitEvery: 40, commitIntervalMs: 60_000 } });
     const large = tableFromArrays({ n: new Int32Array(RUNNER_SEAL_BYTES / 16) });
     const codes: unknown[] = [];
+    let sentEarly = 0;
     const work: Work = async (task) => {
       for await (const point of task.points()) {
         if (point < 12) await task.emit(large);
         if (point !== 39) continue;
+        sentEarly = cluster.node(0).questions.filter((one) => one.kind === 'report' && one.outputs.length > 0).length;
         await task.emit(large);
         const rest = tableFromArrays({ n: new Int32Array(RUNNER_EMIT_BYTES_MAX / 4 - large.numRows + 1) });
         await task.emit(rest).catch((thrown) => codes.push(thrown.code));
@@ -268,7 +270,7 @@ test(
     await runner({ ...base(), types: { [MAIL]: work }, maxTasks: 1 });
     expect(codes).toEqual(['BLOB_TOO_LARGE']);
     // The commit interval is a minute, so only a full buffer can have been sent before the end.
-    expect((await handedIn()).length).toBeGreaterThan(1);
+    expect(sentEarly).toBeGreaterThan(0);
   },
 );
 
