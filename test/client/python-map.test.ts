@@ -133,15 +133,19 @@ write("work.py", "def f(name): return 1")
 check(call(), [1], [], "starting over, since its code has changed")`,
     }));
 
-  test('gets new answers and idempotency keys each time that it repeats a map, and its run does not grow', () =>
-    passes({
-      'work.py': 'def f(n, context): return context.idempotency_key',
-      'main.py': `import glob
+  test(
+    'gets new answers and idempotency keys each time that it repeats a map, and its run does not grow',
+    nightly(),
+    () =>
+      passes({
+        'work.py': 'def f(n, context): return context.idempotency_key',
+        'main.py': `import glob
 from tools import *
 calls = [run("work.py:f", [1]) for _ in range(12)]
 assert len({answer for [answer], _, _ in calls}) == 12 and {said for _, _, said in calls} == {""}, calls
 assert len(glob.glob(".polaris/runs/*/opened/*.delivered")) < 10`,
-    }));
+      }),
+  );
 
   test('is refused a finished at-most-once map, whose answers only one name adopts', () =>
     passes({

@@ -2,10 +2,12 @@
 /**
  * SIGTERM: a node returns its leases with exact cursors.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { DRAIN_MS } from '../../src/base/limits.ts';
+import { nightly } from '../support/tiers.ts';
 import { expectExactlyOnce } from './append-lines.ts';
 import { inProgress, jobsFor, report, startCluster, UNSPLIT, voters, worker } from './harness.ts';
 
@@ -42,14 +44,18 @@ test('a follower and a leader that get SIGTERM exit with 0, and no point runs tw
   }
 });
 
-test('with --drain-ms, a worker that gets SIGTERM finishes and commits its long point, and begins no other', async () => {
-  const patient = { ...worker('w1', 1), flags: ['--drain-ms', '600000'] };
-  const fixture = await startCluster([...voters(0, ['n1']), patient], jobsFor('drain'));
-  const file = fixture.sink('begun').sink.slice('file:'.length);
-  const metadata = { file, ms: DRAIN_MS + 3_000 };
-  const { id } = await fixture.submit({ name: 'slow', start: 0, end: 3, metadata, options: { taskSize: 3 } });
-  await fixture.cluster.until('the first point', async () => existsSync(file) || null);
-  await fixture.cluster.signal('w1', 'SIGTERM');
-  expect(readFileSync(file, 'utf8')).toBe('0\n');
-  expect(await fixture.ranges(id)).toMatchObject({ done: [[0, 1]], tasks: [] });
-});
+test(
+  'with --drain-ms, a worker that gets SIGTERM finishes and commits its long point, and begins no other',
+  nightly(),
+  async () => {
+    const patient = { ...worker('w1', 1), flags: ['--drain-ms', '600000'] };
+    const fixture = await startCluster([...voters(0, ['n1']), patient], jobsFor('drain'));
+    const file = fixture.sink('begun').sink.slice('file:'.length);
+    const metadata = { file, ms: DRAIN_MS + 3_000 };
+    const { id } = await fixture.submit({ name: 'slow', start: 0, end: 3, metadata, options: { taskSize: 3 } });
+    await fixture.cluster.until('the first point', async () => existsSync(file) || null);
+    await fixture.cluster.signal('w1', 'SIGTERM');
+    expect(readFileSync(file, 'utf8')).toBe('0\n');
+    expect(await fixture.ranges(id)).toMatchObject({ done: [[0, 1]], tasks: [] });
+  },
+);

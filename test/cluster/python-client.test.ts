@@ -190,7 +190,7 @@ if __name__ == "__main__":
 
 test(
   'polarisd.map pauses its job on a cluster when it is closed, and the same call continues it',
-  needs('python3'),
+  nightly(needs('python3')),
   async () => {
     await run(`
 import sys, polarisd
@@ -669,14 +669,17 @@ thread.join()
 );
 
 // The last test: from now on the cluster requires tokens.
-test('client and worker of a team work over TLS, with a token and in a namespace', needs('python3'), async () => {
-  const { cluster } = shared();
-  const urls = cluster.ids.map((id) => cluster.url(id).replace('http:', 'https:'));
-  const open = new PolarisClient({ urls, tls: { ca: certificates.text('ca.crt') } });
-  const admin = await open.tokens.create({ name: 'admin', role: 'admin' });
-  const { tokens } = new PolarisClient({ urls, tls: { ca: certificates.text('ca.crt') }, token: admin.secret });
-  const worker = await tokens.create({ name: 'worker', role: 'worker', namespace: 'team' });
-  await run(`
+test(
+  'client and worker of a team work over TLS, with a token and in a namespace',
+  nightly(needs('python3')),
+  async () => {
+    const { cluster } = shared();
+    const urls = cluster.ids.map((id) => cluster.url(id).replace('http:', 'https:'));
+    const open = new PolarisClient({ urls, tls: { ca: certificates.text('ca.crt') } });
+    const admin = await open.tokens.create({ name: 'admin', role: 'admin' });
+    const { tokens } = new PolarisClient({ urls, tls: { ca: certificates.text('ca.crt') }, token: admin.secret });
+    const worker = await tokens.create({ name: 'worker', role: 'worker', namespace: 'team' });
+    await run(`
 import os, threading
 from polarisd import PolarisClient, PolarisError, Worker
 
@@ -717,4 +720,5 @@ assert id not in [job["id"] for job in PolarisClient(token="${admin.secret}", na
 worker.stop()
 thread.join()
 `);
-});
+  },
+);

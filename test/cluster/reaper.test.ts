@@ -1,4 +1,5 @@
 /** `polaris node` as process 1: what its programs leave behind must not stay as zombies. */
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,6 +8,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { runBelowReaper } from '../../src/cli/node/reaper.ts';
 import { needs, PID_NAMESPACE } from '../support/needs.ts';
+import { nightly } from '../support/tiers.ts';
 import { prepareCluster, voters } from './harness.ts';
 
 let directory: string;
@@ -99,7 +101,7 @@ describe('in a namespace of its own', needs('unshare', '/proc'), () => {
     expect(await run(directory)).toContain('install tini');
   });
 
-  test('a node with tini leaves no zombies', needs('unshare', 'tini'), async () => {
+  test('a node with tini leaves no zombies', nightly(needs('unshare', 'tini')), async () => {
     const log = await run(process.env['PATH'] ?? '', () => expect.poll(zombies).toBe(0));
     expect(log).not.toContain('install tini');
   });

@@ -162,7 +162,7 @@ test('the fields of a submit, a change and a schedule', async () => {
   expectSame('json', (await reported({ id: lastJob! }))[0], values, 'schedule');
 });
 
-test('the fields of polarisd/testing and of a plan', async () => {
+test('the fields of polarisd/testing and of a plan', nightly(), async () => {
   class Client {
     async work(task: TaskContext) {
       for await (const _ of task.points()) await task.emit({ got: serialize(task.metadata).toString('base64') });
@@ -269,7 +269,7 @@ test('a job over a stream that got only an empty list ends without rows', async 
   expect(await reported(await client.submit({ code: reportsRow(), input: 'quiet' }))).toEqual([]);
 });
 
-test('a stored table and a stream', async () => {
+test('a stored table and a stream', nightly(), async () => {
   const { client } = cluster();
   const row = await accepted((one) => client.store('one', [one]));
   await client.store('values', [row]);

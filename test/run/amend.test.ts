@@ -100,19 +100,23 @@ test('a run that began with the key "0" in its body is not started over with a l
   expect([stored.stderr.includes('For lists'), accepted.at(-1)]).toEqual([false, '/4?indexes  {"tags":["a"]}']);
 });
 
-test('a new token continues a job that stopped at 401, and its command runs nothing after the clean-up', async () => {
-  const { dir, post, ids } = await setUp('folder', (request) => (request.includes('expired') ? 401 : 201));
-  const failed = await post('?access_token=expired');
-  const renewed = await post('?access_token=renewed');
-  expect([renewed.exit, idIn(renewed)]).toEqual([0, idIn(failed)]);
-  expect(renewed.stderr).not.toMatch(/expired|renewed/);
-  expect(lastLine(renewed.stderr)).toContain('url from one token to another token');
-  await removeFinished(new RunFolder(dir), idIn(failed));
-  expect([(await post('?access_token=renewed')).stderr, ids()]).toEqual([
-    expect.stringContaining('RUN_REMOVED'),
-    '1234',
-  ]);
-});
+test(
+  'a new token continues a job that stopped at 401, and its command runs nothing after the clean-up',
+  nightly(),
+  async () => {
+    const { dir, post, ids } = await setUp('folder', (request) => (request.includes('expired') ? 401 : 201));
+    const failed = await post('?access_token=expired');
+    const renewed = await post('?access_token=renewed');
+    expect([renewed.exit, idIn(renewed)]).toEqual([0, idIn(failed)]);
+    expect(renewed.stderr).not.toMatch(/expired|renewed/);
+    expect(lastLine(renewed.stderr)).toContain('url from one token to another token');
+    await removeFinished(new RunFolder(dir), idIn(failed));
+    expect([(await post('?access_token=renewed')).stderr, ids()]).toEqual([
+      expect.stringContaining('RUN_REMOVED'),
+      '1234',
+    ]);
+  },
+);
 
 test('a live key does not continue the rows of a test key unasked, and a renewed one is named', async () => {
   const { post, ids, rows } = await setUp('cluster', (request) => (request.includes('expired') ? 401 : 201));

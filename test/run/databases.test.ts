@@ -60,7 +60,7 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     return polaris(dir, { PGDATABASE: database }, 'run', 'sql', `url=${host()}`, 'table=t', ...fields, ...more);
   }
 
-  test('has a job of its own in each database, and a check that ends', async () => {
+  test('has a job of its own in each database, and a check that ends', nightly(), async () => {
     const dir = testDirectory();
     await create('staging');
     await create('production');

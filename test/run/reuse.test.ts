@@ -134,16 +134,24 @@ describe('a command with effects', () => {
     );
   });
 
-  test('repeats no row that a smaller file has sent, unless --amend says so, and then counts it', async () => {
-    const { send, post, requests } = await mailing();
-    await send('a.csv', 'a bad c');
-    await send('fix.csv', 'b');
-    expect(await send('a.csv', 'a b c')).toMatch(/^polaris: .* has done 1 of the rows that are left/);
-    expect(lastLine((await post('mail', 'a.csv', '--amend')).stderr)).toMatch(/1 ran, 2 reused.* had done 1 of these/);
-    expect(requests.splice(0)).toEqual(['b']);
-    expect(await send('urgent.csv', 'a b x', '--reuse')).toBe('x');
-    expect(await send('next.csv', 'a b c x y', '--reuse')).toMatch(/^polaris: .* has done 1 of the rows that are left/);
-  });
+  test(
+    'repeats no row that a smaller file has sent, unless --amend says so, and then counts it',
+    nightly(),
+    async () => {
+      const { send, post, requests } = await mailing();
+      await send('a.csv', 'a bad c');
+      await send('fix.csv', 'b');
+      expect(await send('a.csv', 'a b c')).toMatch(/^polaris: .* has done 1 of the rows that are left/);
+      expect(lastLine((await post('mail', 'a.csv', '--amend')).stderr)).toMatch(
+        /1 ran, 2 reused.* had done 1 of these/,
+      );
+      expect(requests.splice(0)).toEqual(['b']);
+      expect(await send('urgent.csv', 'a b x', '--reuse')).toBe('x');
+      expect(await send('next.csv', 'a b c x y', '--reuse')).toMatch(
+        /^polaris: .* has done 1 of the rows that are left/,
+      );
+    },
+  );
 
   test('with jobs of its own never takes the rows of another step, finished or not', nightly(), async () => {
     const { send, post, requests } = await mailing();

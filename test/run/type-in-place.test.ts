@@ -149,7 +149,7 @@ const TYPED = {
     client("text + '-' + build", "import { build } from 'dual'; import { text } from '../../src/text';") + MASTER,
 };
 
-test('TypeScript loads as under tsx, and only an edit that can change an answer is a change', async () => {
+test('TypeScript loads as under tsx, and only an edit that can change an answer is a change', nightly(), async () => {
   const dir = project(TYPED);
   expect((await run(dir, FAILS)).stderr).toContain('1 × jobs/mail/index.ts:5 ');
   for (const [path, from, to] of [

@@ -4,12 +4,14 @@
  * Each process of Vitest has one server per kind, and runs one file at a time. So a test has the whole server to
  * itself, and may read its sessions and create users. What it has created is dropped when it gives the database back.
  */
+
 import { type Primary, runSql } from '../../chaos/replicas.ts';
 import { otherPostgresBinDir, startMariadb, startMysql, startPostgres } from '../../chaos/servers.ts';
 import { connect } from '../../jobs/sql/connection/connect.ts';
 import { parseAddress } from '../../jobs/sql/connection/read-address.ts';
 import type { Row, Session } from '../../jobs/sql/connection/session.ts';
 import { pooled } from './pool.ts';
+import { IS_NIGHTLY } from './tiers.ts';
 
 export const SERVERS = [
   { name: 'PostgreSQL', kind: 'postgres', need: 'postgres' },
@@ -19,6 +21,8 @@ export const SERVERS = [
 ] as const;
 export type ServerKind = (typeof SERVERS)[number];
 export const [POSTGRES] = SERVERS;
+/** In the gate, MariaDB stands for MySQL. */
+export const SERVERS_OF_TIER = SERVERS.filter(({ kind }) => IS_NIGHTLY || kind !== 'mysql');
 
 export interface Database {
   readonly url: string;

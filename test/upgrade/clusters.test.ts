@@ -11,16 +11,15 @@ import { PROTOCOL } from '../../src/base/protocol.ts';
 import type { PolarisClient } from '../../src/client/polaris-client.ts';
 import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { testDirectory } from '../support/test-directory.ts';
-import { nightlyUnless } from '../support/tiers.ts';
+import { nightly, nightlyUnless } from '../support/tiers.ts';
 import { FIRST_STREAM_FORMAT, JOBS, LINES } from './clusters/jobs.ts';
 import { clientOf, completeStream, expectExactEnds, resultText, settled } from './clusters/outcome.ts';
 import { type ClusterRecord, FIRST_FULL_FORMAT } from './clusters/record-cluster.ts';
 import { Workload } from './clusters/workload.ts';
-import { LAST_FORMAT, RELEASED_FORMATS, readFixture, writeTree } from './fixtures.ts';
+import { RELEASED_FORMATS, readFixture, writeTree } from './fixtures.ts';
 import { environmentAfter } from './recording-day.ts';
 
 const CLUSTERS_IN_GATE = [1];
-const BACKUPS_IN_GATE = [LAST_FORMAT];
 
 function environmentOf(format: number, { idle }: ClusterRecord): NodeJS.ProcessEnv {
   return format >= FIRST_FULL_FORMAT ? process.env : environmentAfter(idle.waiting.createdAt);
@@ -85,8 +84,7 @@ describe.each(RELEASED_FORMATS)('format %i', (format) => {
     await expectIdleJobsToEnd(workload, record);
   });
 
-  const options = nightlyUnless(BACKUPS_IN_GATE.includes(format));
-  test('a restored backup has all that it had, and ends its jobs with the exact results', options, async () => {
+  test('a restored backup has all that it had, and ends its jobs with the exact results', nightly(), async () => {
     const record = readFixture<ClusterRecord>('cluster', format);
     const { idle, voters, files } = record;
     const effects = files.filter(({ path }) => !voters.some((id) => path.startsWith(id)));

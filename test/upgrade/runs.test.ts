@@ -10,7 +10,7 @@ import { must } from '../../src/base/assert.ts';
 import { PACKAGE_DIR } from '../../src/base/system/package.ts';
 import { needs } from '../support/needs.ts';
 import { nightly, nightlyUnless } from '../support/tiers.ts';
-import { LAST_FORMAT, RELEASED_FORMATS, readFixture } from './fixtures.ts';
+import { RELEASED_FORMATS, readFixture } from './fixtures.ts';
 import { TABLE_ROWS, withDatabase } from './runs/backfill.ts';
 import { type Command, Place } from './runs/place.ts';
 import type { RecordedRun, RunsRecord } from './runs/record-runs.ts';
@@ -135,7 +135,7 @@ function testFormat(format: number): void {
     });
   }
 
-  const isInGate = [FIRST_RUN_FORMAT, LAST_FORMAT].includes(format);
+  const isInGate = format === FIRST_RUN_FORMAT;
   test('a backfill changes each row once', isInGate ? needs('postgres') : nightly(needs('postgres')), async () => {
     place.putFiles(backfill.files);
     await withDatabase(place, async (server) => {

@@ -77,7 +77,7 @@ const counting = (restore: string): string => `export class Master {
   finish() { return this.state(); }
 }`;
 
-test('rows that are kept across calls of work change the result', async () => {
+test('rows that are kept across calls of work change the result', nightly(), async () => {
   const report = await check(emitting('kept.push({ point }); if (point === 1) await task.emit(kept);'));
   expect(report.changed).toMatch(/^the result has no row instead of \{ point: 0 \} if the process ends after work/);
 });

@@ -15,12 +15,12 @@ import type { PostgresServer } from '../../../chaos/servers.ts';
 import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
 import type { GuardMetadata } from '../../../jobs/sql/guards/fields.ts';
 import { Guards, readGuards } from '../../../jobs/sql/guards/guards.ts';
-import { SERVERS, startServer } from '../../support/databases.ts';
+import { SERVERS_OF_TIER, startServer } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { attempt, firstValue, open } from './connections.ts';
 
-describeEach(SERVERS, (entry) => {
+describeEach(SERVERS_OF_TIER, (entry) => {
   const isPostgres = entry.kind === 'postgres';
   const onPostgres = isPostgres ? test : () => {};
   const onMysql = isPostgres ? () => {} : test;

@@ -14,7 +14,7 @@ import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { bind } from '../../../jobs/sql/syntax/statement.ts';
 import { placePause } from '../../../jobs/sql/trial.ts';
 import { must } from '../../../src/base/assert.ts';
-import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
+import { type Database, SERVERS_OF_TIER, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
 import { IS_NIGHTLY } from '../../support/tiers.ts';
 import { type LeaseOptions, planLease, runLease } from './leases.ts';
@@ -103,7 +103,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
 };
 
-describeEach(SERVERS, (server) => {
+describeEach(SERVERS_OF_TIER, (server) => {
   const isPostgres = POSTGRES.test(server.name);
   const onPostgres = isPostgres ? test : () => {};
   const onMysql = isPostgres ? () => {} : test;

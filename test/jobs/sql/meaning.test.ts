@@ -10,7 +10,7 @@ import { inspectFence } from '../../../jobs/sql/fence/proof.ts';
 import { preflight } from '../../../jobs/sql/preflight/preflight.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { errorText, waitReason } from '../../../src/base/errors.ts';
-import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
+import { type Database, SERVERS_OF_TIER, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
 import { casesOfTier, nightly, nightlyUnless } from '../../support/tiers.ts';
 import { planLease, runLease } from './leases.ts';
@@ -51,7 +51,7 @@ async function backfill(metadata: SqlMetadata): Promise<string> {
   return worked.flatMap(({ lines }) => lines).join('\n');
 }
 
-describeEach(SERVERS, (server) => {
+describeEach(SERVERS_OF_TIER, (server) => {
   const onceInGate = nightlyUnless(server.kind === 'postgres');
   const isPostgres = server.name.startsWith('PostgreSQL');
   let db: Database;

@@ -13,7 +13,7 @@ import { must } from '../../../src/base/assert.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import { ERROR_TEXT_MAX } from '../../../src/base/limits.ts';
 import type { StartingJob } from '../../../src/jobtype/master.ts';
-import { type Database, SERVERS, takeDatabase } from '../../support/databases.ts';
+import { type Database, SERVERS_OF_TIER, takeDatabase } from '../../support/databases.ts';
 import { describeEach } from '../../support/needs.ts';
 import { LONGER_THAN_STALL_MS } from '../../support/stalls.ts';
 import { nightly, nightlyUnless } from '../../support/tiers.ts';
@@ -30,7 +30,7 @@ type More = Partial<SqlMetadata> & Partial<Pick<StartingJob, 'delivery' | 'range
 
 extendTestBatches();
 
-describeEach(SERVERS, (server) => {
+describeEach(SERVERS_OF_TIER, (server) => {
   const onceInGate = nightlyUnless(server.kind === 'postgres');
   const isPostgres = server.name.startsWith('PostgreSQL');
   const onPostgres = isPostgres ? test : () => {};

@@ -12,7 +12,7 @@ import { type Primary, runSql } from '../../../chaos/replicas.ts';
 import { runsAsRoot, userNamed } from '../../../chaos/server-process.ts';
 import { type PostgresServer, startPgbouncer } from '../../../chaos/servers.ts';
 import { Certificates } from '../../base/tls/certificates.ts';
-import { SERVERS, startServer } from '../../support/databases.ts';
+import { type SERVERS, SERVERS_OF_TIER, startServer } from '../../support/databases.ts';
 import { describeEach, needs } from '../../support/needs.ts';
 import { LONGER_THAN_STALL_MS } from '../../support/stalls.ts';
 import { attempt, firstValue, open, outcomeOf, startRelay } from './connections.ts';
@@ -74,7 +74,7 @@ async function start(entry: (typeof SERVERS)[number], dir: string): Promise<Prim
   return server;
 }
 
-describeEach(SERVERS, (entry) => {
+describeEach(SERVERS_OF_TIER, (entry) => {
   const isPostgres = entry.kind === 'postgres';
   const onPostgres = isPostgres ? test : () => {};
   const onMysql = isPostgres ? () => {} : test;

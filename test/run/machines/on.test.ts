@@ -129,24 +129,28 @@ test.for(Object.entries(READERS))(
   },
 );
 
-test('a program needs its folder, its script and the files of its rows, or --code', needs('mount'), async () => {
-  const { run, write, dir, bin, elsewhere } = project();
-  for (const folder of [dir, bin]) writeScript(folder, 'show', 'cat $1; test -e library');
-  write('a', 'text');
-  const copy = `mkdir ${dir}; cp ${bin}/show ${dir}`;
-  write('library', 'new');
-  const stale = elsewhere(`${copy}; printf text > ${dir}/a; printf old > ${dir}/library`);
-  const prefixes = onlyOn(elsewhere(), elsewhere(copy), stale, elsewhere(`${copy}; echo >> ${dir}/show`));
-  const { stderr } = await run([...prefixes, '--', './show'], 'a\n').ended;
-  expect(stderr).toContain(`it has no folder ${dir} (--code DIR`);
-  expect(stderr).toContain('a, which the job names, is missing there');
-  expect(stderr).toContain('show, which the job names, differs there');
-  expect(stderr).toContain('library, which the job may read, differs there');
-  const equal = await run([...onlyOn(stale.replace('printf old', 'printf new')), '--', './show'], 'a\n').ended;
-  expect(equal).toMatchObject({ exit: 0, stderr: expect.stringMatching(/files are NOT copied back.*\nVerified/) });
-  const sent = run([...onlyOn(elsewhere()), '--code', '.', '--', './show'], 'a\n');
-  expect(await sent.ended).toMatchObject({ exit: 0, stdout: 'text' });
-});
+test(
+  'a program needs its folder, its script and the files of its rows, or --code',
+  nightly(needs('mount')),
+  async () => {
+    const { run, write, dir, bin, elsewhere } = project();
+    for (const folder of [dir, bin]) writeScript(folder, 'show', 'cat $1; test -e library');
+    write('a', 'text');
+    const copy = `mkdir ${dir}; cp ${bin}/show ${dir}`;
+    write('library', 'new');
+    const stale = elsewhere(`${copy}; printf text > ${dir}/a; printf old > ${dir}/library`);
+    const prefixes = onlyOn(elsewhere(), elsewhere(copy), stale, elsewhere(`${copy}; echo >> ${dir}/show`));
+    const { stderr } = await run([...prefixes, '--', './show'], 'a\n').ended;
+    expect(stderr).toContain(`it has no folder ${dir} (--code DIR`);
+    expect(stderr).toContain('a, which the job names, is missing there');
+    expect(stderr).toContain('show, which the job names, differs there');
+    expect(stderr).toContain('library, which the job may read, differs there');
+    const equal = await run([...onlyOn(stale.replace('printf old', 'printf new')), '--', './show'], 'a\n').ended;
+    expect(equal).toMatchObject({ exit: 0, stderr: expect.stringMatching(/files are NOT copied back.*\nVerified/) });
+    const sent = run([...onlyOn(elsewhere()), '--code', '.', '--', './show'], 'a\n');
+    expect(await sent.ended).toMatchObject({ exit: 0, stdout: 'text' });
+  },
+);
 
 test(
   'a file that the job does not mention only causes a warning, unless it is hidden',
