@@ -147,6 +147,33 @@ def test_a_worker_keeps_a_value_that_is_meant_for_one_process(script: Script, tm
     assert ended.stdout == "False\n", ended.stderr
 
 
+@pytest.mark.parametrize("name", ["{STAMP}.txt", "tmp.txt"])
+def test_processes_take_turns_at_a_scratch_file(script: Script, name: str) -> None:
+    if not os.path.exists("/proc/locks"):
+        pytest.skip("/proc")
+    ended = script(
+        f"""
+        import glob, os, time, polarisd
+        STAMP = time.time()
+        def has_met():
+            waiting = [line.split()[5] for line in open("/proc/locks") if "->" in line]
+            return len(glob.glob("wrote-*")) > 1 or any(os.path.exists("began-" + pid) for pid in waiting)
+        def echo(row):
+            open("began-%d" % os.getpid(), "a").close()
+            with open(f"{name}", "w") as file:
+                file.write(str(row))
+            open("wrote-%d" % os.getpid(), "a").close()
+            while not has_met():
+                time.sleep(0.01)
+            return open(f"{name}").read()
+        if __name__ == "__main__":
+            print(*polarisd.map(echo, range(8), slots=2, options={{"taskSize": 4}}))
+        """
+    )
+    assert (ended.returncode, ended.stdout) == (0, "0 1 2 3 4 5 6 7\n"), ended.stderr
+    assert "calls wait for each other, since each overwrites" in ended.stderr
+
+
 def test_a_random_name_is_refused_before_any_call_and_both_repairs_work(script: Script) -> None:
     ended = script(
         """

@@ -55,14 +55,14 @@ def pack_values(values: Iterable[PlainValue]) -> bytes:
     return pickle.dumps([one for one in small if not _has_credential(one.names[-1], one.value, masker)])
 
 
-def adopt_values(function: object, root: str) -> None:
-    """Replaces the values that the import has computed differently. The script names those that remain different. @raises Unusable"""
+def adopt_values(function: object, root: str) -> bool:
+    """Replaces the values that the import has computed differently, and returns whether it has. The script names those that remain. @raises Unusable"""
     try:
         with open(os.path.join(os.environ[RUN_VARIABLE], VALUES_FILE), "rb") as file:
             sent: list[PlainValue] = pickle.load(file)
     # Only the workers of the script's machine have the file, and another Python may lack a class.
     except Exception:
-        return
+        return False
     real_root, changes = os.path.realpath(root), []
     for one in sent:
         with suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
@@ -73,7 +73,7 @@ def adopt_values(function: object, root: str) -> None:
             if (text := text_of(own, real_root)) != one.text and not _is_of_process(text):
                 changes.append((_choice(own, one.value), owner, one))
     if not changes or _reads_slot():
-        return
+        return False
     if random := [one.path for choice, _, one in changes if choice is _Choice.REFUSE]:
         raise Unusable(
             f"each worker has another random value of {', '.join(random)}, since it runs the import again. If all calls need the script's "
@@ -84,6 +84,7 @@ def adopt_values(function: object, root: str) -> None:
         with suppress(AttributeError, TypeError):
             if choice is _Choice.ADOPT:
                 object.__setattr__(owner, one.names[-1], one.value)
+    return any(choice is _Choice.ADOPT for choice, _, _ in changes)
 
 
 def _choice(own: Any, sent: Any) -> _Choice:

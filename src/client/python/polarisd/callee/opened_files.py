@@ -28,6 +28,7 @@ from ..code._masker import assigned_variables
 from ._data_files import RUN_VARIABLE, DataFiles
 from ._left_files import LeftFiles
 from ._originals import moved
+from ._scratch_files import ScratchFiles
 
 if TYPE_CHECKING:
     from ._named_paths import NamedPaths
@@ -98,6 +99,7 @@ class FileWatcher:
         self._assigned = {value: _state_of(value) for _, value in assigned_variables() if RUN_VARIABLE in os.environ}
         """The ids and scratch folders of this start that the function of a `map` has not written to, with the state of each folder."""
         self._hashed_bytes = 0
+        self.scratch = ScratchFiles()
         self._data, self._left = DataFiles(watch["record"]), LeftFiles(watch["record"])
         with open(watch["record"], encoding="utf-8", errors="replace") as lines:
             for line in lines:
@@ -110,6 +112,7 @@ class FileWatcher:
     def end(self, series: object) -> None:
         del self._orders[series]
         self._cells.pop(series, None)
+        self.scratch.release()
         self._left.ended(series)
         # No event tells that a database is written, so one that changes in place during the calls counts as the function's own.
         for path, before in list(self._databases.items()):
@@ -126,6 +129,8 @@ class FileWatcher:
         if event not in _EVENTS:
             return
         if event == "open":
+            if args[2] & os.O_TRUNC and self._orders and not isinstance(args[0], int):
+                self.scratch.lock(os.fsdecode(args[0]))
             self._notice(args[0], is_write=bool(args[2] & (os.O_WRONLY | os.O_RDWR)), is_appended=bool(args[2] & os.O_APPEND))
         elif event in ("os.listdir", "os.scandir"):
             # An import lists each folder of the path, and opens the module that counts.

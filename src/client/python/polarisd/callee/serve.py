@@ -83,8 +83,8 @@ def serve() -> None:
             os.environ[_originals.VARIABLE] = json.dumps([sys.argv[1], root, original])
             _originals.use_originals(root, original)
         function = load(root, setup["file"], setup["name"], params, original)
-        if is_reported:
-            adopt_values(function.original, original or root)
+        if is_reported and adopt_values(function.original, original or root) and server.watcher is not None:
+            server.watcher.scratch.has_script_values = True
     except BaseException as error:
         is_own = isinstance(error, Unusable)
         if not is_own:
