@@ -96,9 +96,9 @@ const HOT = testFilesAt(['test/sim/']);
 
 /**
  * Most other tests wait for processes: four files at once keep two cores busy. With more, slow cores starve Raft's
- * leaders.
+ * leaders. The files of the nightly tier start more processes each.
  */
-const AFTER_HOT = { maxWorkers: 4, sequence: { groupOrder: 1 } };
+const AFTER_HOT = { maxWorkers: IS_NIGHTLY ? 3 : 4, sequence: { groupOrder: 1 } };
 /** The core tier has one file of the simulator, which would leave a core idle if it ran before the others. */
 const HOT_SCHEDULE = TIER === 'core' ? AFTER_HOT : { maxWorkers: 2 };
 
