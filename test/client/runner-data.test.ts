@@ -258,7 +258,11 @@ test(
     const work: Work = async (task) => {
       for await (const point of task.points()) {
         if (point < 12) await task.emit(large);
-        if (point !== 39) continue;
+        if (point !== 39) {
+          // Otherwise the rows are ready only when the call returns, and its length depends on the clock.
+          task.acknowledge();
+          continue;
+        }
         sentEarly = cluster.node(0).questions.filter((one) => one.kind === 'report' && one.outputs.length > 0).length;
         await task.emit(large);
         const rest = tableFromArrays({ n: new Int32Array(RUNNER_EMIT_BYTES_MAX / 4 - large.numRows + 1) });
