@@ -43,6 +43,7 @@ import { requesterOf, tokenOf } from '../request/requester.ts';
 import { jsonBody } from '../route/body.ts';
 import { perNamespace } from '../route/per-namespace.ts';
 import { checkedRoute, type Route, withoutMetadata } from '../route/route.ts';
+import { withKeyOrderOf } from './upgrade/former-values.ts';
 
 /** Limit on concurrent comparisons per namespace. Each takes a core of the leader, and memory for its rows. */
 export const COMPARISONS_MAX = 2;
@@ -125,7 +126,7 @@ export async function withReuse(
     const versions = versionsIn(versionRanges(job));
     return {
       spec: {
-        ...spec,
+        ...withKeyOrderOf(job.spec, spec),
         ...(spec.named && absent && { named: { ...spec.named, absent } }),
         reuses: { job: id, points: doneRanges.width, reexecuted: before + taken.reexecuted, keys },
         ...(restored !== null && { restored }),

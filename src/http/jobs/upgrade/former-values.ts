@@ -1,11 +1,14 @@
 /**
  * Keeps the values of jobs without an edition (state/model/upgrade/former-values.ts) from changing the result of their code.
  */
+
 import { PolarisError } from '../../../base/errors.ts';
 import { SINCE } from '../../../base/protocol.ts';
+import { fieldDifferences } from '../../../protocol/api/job-fields.ts';
 import type { NodeApi } from '../../../protocol/interfaces/node-api.ts';
 import { dependsOnEdition } from '../../../state/model/edition.ts';
 import type { JobCode } from '../../../state/model/job-code.ts';
+import { canonicalJson } from '../../../state/model/job-spec.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
 import type { JobSpec } from '../../../state/model/job-types.ts';
 import { declaresPlainValues } from '../../../state/model/upgrade/former-values.ts';
@@ -45,4 +48,16 @@ export function withValuesOf(previous: JobSpec | undefined, spec: JobSpec): JobS
   if (!isSameCode || previous?.edition !== undefined) return spec;
   const { edition: _, ...rest } = spec;
   return rest;
+}
+
+/**
+ * A job that reuses the rows of a job with sorted keys sorts its own too, if their order counts. Otherwise its outputs
+ * could have their columns in another order than the reused ones, and would be refused.
+ */
+export function withKeyOrderOf(previous: JobSpec, spec: JobSpec): JobSpec {
+  if (previous.keepsKeyOrder === true) return spec;
+  const metadata = canonicalJson(JSON.parse(spec.metadata));
+  if (fieldDifferences(spec.name, JSON.parse(metadata), JSON.parse(spec.metadata), true).length === 0) return spec;
+  const { keepsKeyOrder: _, ...rest } = spec;
+  return { ...rest, metadata };
 }
