@@ -31,7 +31,6 @@ export async function* mapItems(
   if (options.runName !== undefined) checkRunName(options.runName);
   if (options.options?.dryRun)
     throw new PolarisError('BAD_OPTION', 'map takes no dryRun, since a dry run has no answers');
-  if (options.again && options.reuse) throw new PolarisError('BAD_OPTION', 'again runs all items, and reuse does not');
   const metadata = {
     map: true,
     ...(chunk !== undefined && { chunk }),

@@ -53,8 +53,6 @@ class Driver:
         call = self._call
         if call.fields["options"].get("dryRun"):
             raise PolarisError("BAD_OPTION", "map takes no dryRun, since a dry run has no answers")
-        if call.again and call.reuse:
-            raise PolarisError("BAD_OPTION", "again runs all rows, and reuse does not")
         for _ in range(0 if call.run_name is None else NAME_ATTEMPTS - 1):
             with _ignoring("SPEC_CONFLICT"):
                 return self._start()
