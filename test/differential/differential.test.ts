@@ -39,6 +39,11 @@ describe('by the oracle', needs('python3', 'curl'), () => {
     ['the proof admits the repeats of a finished job whose rows it reuses', 1_176],
     ['a client keeps its uncertain row after a cancel', 2_006],
   ])('%s', nightly(), (_, seed) => expectNoFault(generateStory(seed)));
+
+  test.each([
+    ['a map with reuse accepts again', 512_654_010],
+    ['a forgotten --reuse finds the job over a file of another name', 512_654_029],
+  ])('%s', (_, seed) => expectNoFault(generateStory(seed)));
 });
 
 describe(
@@ -48,5 +53,8 @@ describe(
     test.each(STORIES)('$frontEnd has no fault in the story of seed $seed', nightly(), (story) =>
       expectNoFault({ ...story, beginsWithRelease: beginsUnfinished(story) }),
     );
+
+    test('an http job keeps the sorted columns of the job whose rows it reuses', () =>
+      expectNoFault(generateStory(512_654_137)));
   },
 );

@@ -250,13 +250,16 @@ function submitJob(invocation: Invocation, decision: NewJob, given: Submission):
   const options = { traceparent: host.environment['TRACEPARENT'], ...host.reportingCode(given.code) };
   const submit = (complete: Submission): Promise<JobJson> => engine.client.submit(complete, options);
   const { reason, repeated } = decision;
+  // The first run over a file name follows the last job over another name.
+  const first = reason.kind === 'first-run' ? work.previous?.otherRows?.[0] : undefined;
+  const followed = reason.kind === 'other-rows' ? reason.job : first;
   const request = withOwnLabels(
     invocation,
     { ...given, labels: { ...given.labels, ...(given.id !== work.key && { [RUN_LABEL]: work.key }) } },
     decision.action === 'reuse' ? decision.reason.job.json : null,
     {
       // After Ctrl-C, a forgotten `--reuse` goes back to that job, which is not compared if its run is over.
-      ...(repeated ? doneBeforeLabel(repeated) : reason.kind === 'other-rows' && { [FOLLOWS_LABEL]: reason.job.id }),
+      ...(repeated ? doneBeforeLabel(repeated) : followed && { [FOLLOWS_LABEL]: followed.id }),
       ...repeatedBeforeLabel(decision),
     },
   );
