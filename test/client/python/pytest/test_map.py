@@ -174,6 +174,27 @@ def test_processes_take_turns_at_a_scratch_file(script: Script, name: str) -> No
     assert "calls wait for each other, since each overwrites" in ended.stderr
 
 
+def test_a_function_that_locks_its_scratch_file_does_not_wait_twice(script: Script) -> None:
+    ended = script(
+        """
+        import fcntl, glob, os, time, polarisd
+        def echo(row):
+            with open("guard", "a") as guard:
+                fcntl.flock(guard, fcntl.LOCK_EX)
+                with open("tmp.txt", "w") as file:
+                    file.write(str(row))
+                answer = open("tmp.txt").read()
+            open("wrote-%d" % os.getpid(), "a").close()
+            while len(glob.glob("wrote-*")) < 2:
+                time.sleep(0.01)
+            return answer
+        if __name__ == "__main__":
+            print(*polarisd.map(echo, range(8), slots=2, options={"taskSize": 4}))
+        """
+    )
+    assert (ended.returncode, ended.stdout, "wait for each other" in ended.stderr) == (0, "0 1 2 3 4 5 6 7\n", False), ended.stderr
+
+
 def test_a_random_name_is_refused_before_any_call_and_both_repairs_work(script: Script) -> None:
     ended = script(
         """

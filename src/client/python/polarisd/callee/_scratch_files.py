@@ -6,11 +6,12 @@ is locked, since a status file that all calls overwrite would otherwise leave on
 
 from __future__ import annotations
 
-import errno
 import fcntl
 import os
 import re
 import sys
+import threading
+from contextlib import suppress
 
 from ..code._logs import is_log
 from ._data_files import RUN_VARIABLE
@@ -19,6 +20,8 @@ LOCKS_FILE = "scratch.lock"
 """Each path has one byte of this empty file, at the offset of its hash. The kernel releases the locks of a process that dies."""
 SCRATCH_LOCKS_MAX = 100
 """A series locks this many paths, since the kernel searches its locks one by one. A shared file is among those of the first call."""
+SCRATCH_WAIT_SECONDS = 60
+"""The holder may itself wait for a lock of the waiting call, as in a database, which the kernel cannot see."""
 _SCRATCH = re.compile(r"(?<![a-z])(?:te?mp|scratch)(?:file|dir)?(?![a-z])[^/]*(?:/[^/]*)?$", re.I)
 """The name of the file or of its folder says that it is temporary."""
 _GENERATED = re.compile("[0-9]{3}|[0-9a-f]{6}")
@@ -38,7 +41,7 @@ class ScratchFiles:
         self._has_waited = False
 
     def lock(self, given: str) -> None:
-        """Waits until no other process uses the file. @raises OSError if two processes would wait for each other"""
+        """Waits until no other process uses the file. @raises OSError after a deadlock or too long a wait"""
         # A fork does not inherit the locks, and would wait for its parent.
         if self._run_dir is None or os.getpid() != self._pid or len(self._locked) >= SCRATCH_LOCKS_MAX:
             return
@@ -58,8 +61,14 @@ class ScratchFiles:
             self._wait(self._descriptor, offset, name)
         self._locked.add(path)
 
+    def notice_lock(self, descriptor: int) -> None:
+        """Ends the locking once a call locks a file itself, since two sets of locks can deadlock."""
+        if descriptor != self._descriptor:
+            self._run_dir = None
+            self.release()
+
     def release(self) -> None:
-        if self._locked and self._descriptor is not None:
+        if self._descriptor is not None:
             self._locked.clear()
             fcntl.lockf(self._descriptor, fcntl.LOCK_UN)
 
@@ -68,9 +77,16 @@ class ScratchFiles:
         if not self._has_waited:
             self._has_waited = True
             print(f"calls wait for each other, since each overwrites {name}; to run them at once, {repair}", file=sys.stderr)
-        try:
-            fcntl.lockf(descriptor, fcntl.LOCK_EX, 1, offset)
-        except OSError as error:
-            if error.errno == errno.EDEADLK:
-                raise OSError(errno.EDEADLK, f"calls in several processes overwrite {name}; {repair}") from None
-            raise
+        acquired = threading.Event()
+
+        def acquire() -> None:
+            with suppress(OSError):
+                fcntl.lockf(descriptor, fcntl.LOCK_EX, 1, offset)
+                acquired.set()
+
+        # `lockf` has no timeout, and a lock belongs to the whole process.
+        thread = threading.Thread(target=acquire, daemon=True)
+        thread.start()
+        thread.join(SCRATCH_WAIT_SECONDS)
+        if not acquired.is_set():
+            raise OSError(f"calls in several processes overwrite {name}; {repair}")

@@ -36,7 +36,8 @@ if TYPE_CHECKING:
 VARIABLE = "_POLARIS_WATCH"
 
 _STARTS = frozenset({"subprocess.Popen", "os.system"})
-_EVENTS = _STARTS | {"open", "os.listdir", "os.scandir", "os.rename", "os.remove", "os.mkdir", "sqlite3.connect", "exec", "import", "ctypes.dlopen"}
+_LOCKS = frozenset({"fcntl.flock", "fcntl.lockf"})
+_EVENTS = _STARTS | _LOCKS | {"open", "os.listdir", "os.scandir", "os.rename", "os.remove", "os.mkdir", "sqlite3.connect", "exec", "import", "ctypes.dlopen"}
 _NATIVE_MODELS = (".onnx", ".ort", ".safetensors", ".gguf", ".tflite", ".h5", ".keras", ".pb", ".pt", ".bin", ".ftz", ".ubj", ".cbm", ".model", ".faiss")
 """These endings are those of models that native libraries read. A text that names any other file may name an output."""
 _COMPILED = re.compile(r"__pycache__/([^/.]+)\.[^/]+\.pyc$")
@@ -136,6 +137,9 @@ class FileWatcher:
             # An import lists each folder of the path, and opens the module that counts.
             if not sys._getframe(1).f_code.co_filename.startswith("<frozen importlib"):
                 self._notice(args[0], is_write=False, is_listed=True)
+        elif event in _LOCKS:
+            if self._orders:
+                self.scratch.notice_lock(args[0])
         elif event in _STARTS:
             self._commands.append(os.fsdecode(args[0]) if event == "os.system" else str(args[1]))
             self._notice_assigned(str(args[:2]))
