@@ -201,6 +201,17 @@ const STORIES: readonly Story[] = [
     ],
   },
   {
+    title: 'an uncertain row, after its code was amended',
+    isRare: true,
+    steps: [
+      { files: { ...rows('a', 'b'), 'f.mjs': functionOf('old') }, words: calling(ONCE) },
+      { files: { 'f.mjs': functionOf('new') }, words: calling(`${ONCE} --amend`) },
+      { before: ['job retry --uncertain'], words: calling(ONCE) },
+    ],
+    advice: /the code has changed.*--amend/,
+    ways: [{ words: calling(`${ONCE} --amend`), calls: 'b', output: 'id,result a,olda b,newb' }],
+  },
+  {
     title: 'a spent budget',
     isRare: true,
     steps: [{ files: { ...rows('a', 'b'), 'f.mjs': functionOf('new') }, words: calling('--option budget=requests:1') }],

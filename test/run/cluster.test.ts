@@ -134,6 +134,26 @@ test('uncertain points are not repeated, and are no success', async () => {
   }
 });
 
+test('code that --amend has accepted is not refused again, and the advised retry runs the uncertain row with it', async () => {
+  const file = join(testDirectory(), 'f.mjs');
+  const io = { client: clientOf(), environment: { POLARIS_URL: fixture().cluster.url('n1') } };
+  const start = (code: string, ...flags: string[]) => {
+    writeFileSync(file, `export default (point) => { ${code} };`);
+    return run(['run', file, ...'--start 0 --end 2 --delivery at-most-once -j 1'.split(' '), ...flags], io);
+  };
+  await start("if (point === 1) throw new Error('bug'); return 'old';");
+  expect((await start("return 'new';")).exit).toBe(1);
+  expect((await start("return 'new';", '--amend')).exit).toBe(3);
+  expect((await start("return 'newer';")).exit).toBe(1);
+  const repeated = await start("return 'new'; /* a comment */");
+  expect(repeated.exit, repeated.stderr).toBe(3);
+
+  const retry = /only after: polaris (job retry .* --code .*)/.exec(repeated.stderr)?.[1] ?? repeated.stderr;
+  expect((await run(retry.split(' '), io)).exit).toBe(0);
+  expect((await run(['job', 'wait', idIn(repeated)], io)).exit).toBe(0);
+  expect((await run(['job', 'result', idIn(repeated)], io)).stdout).toMatch(/old.*new/s);
+});
+
 test('a finished at-most-once run is refused, even if the command leaves out the delivery', async () => {
   const work = program();
   await work.run(['--delivery', 'at-most-once']);

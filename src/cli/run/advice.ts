@@ -8,8 +8,10 @@ import type { JobJson } from '../../protocol/api/jobs.ts';
 import { splitMemoryCommands } from '../../protocol/api/memory-advice.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { countOf } from '../../protocol/api/point-names.ts';
+import { hasOtherCode } from '../../rerun/previous-job.ts';
 import type { CutOff } from '../../run/model/backend.ts';
 import { sameCommand } from '../../run/model/change-text.ts';
+import { codeOptionText } from '../../run/model/submission.ts';
 import { hasCause, isPausedFor } from '../../state/model/reasons.ts';
 import { hint } from '../terminal/io.ts';
 import { explainEnd } from '../terminal/job-explanation.ts';
@@ -32,10 +34,13 @@ export async function explainFailures(invocation: CliInvocation, job: JobJson, f
   if (job.progress.uncertain > 0) io.stderr.write(uncertainAdvice(invocation, job));
 }
 
-export function uncertainAdvice({ io, backend }: CliInvocation, { id, state }: JobJson): string {
+export function uncertainAdvice({ io, backend, work }: CliInvocation, job: JobJson): string {
   // A cancelled job cannot be retried.
-  if (state === 'cancelled') return 'Uncertain points may have taken effect.\n';
-  const retry = `polaris job retry ${backend.scope === null ? '' : `${id} `}--uncertain`;
+  if (job.state === 'cancelled') return 'Uncertain points may have taken effect.\n';
+  const isLocal = backend.scope === null;
+  // A cluster runs the points at once, and a job that `--amend` found without a row to run still has its old code.
+  const code = !isLocal && hasOtherCode(job, work.request.code) ? ` ${codeOptionText(job, work.codePaths)}` : '';
+  const retry = `polaris job retry ${isLocal ? '' : `${job.id} `}--uncertain${code}`;
   return hint(io, `Uncertain points may have taken effect. This command runs them again only after: ${retry}\n`);
 }
 

@@ -5,6 +5,8 @@
 
 import { hash } from 'node:crypto';
 import { relative } from 'node:path';
+import type { CodeIdentity } from '../../jobtype/code/fingerprint.ts';
+import { LABEL_DIGITS } from '../../protocol/api/deletion-marks.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import type { Repetition } from '../../rerun/facts.ts';
@@ -20,6 +22,8 @@ export const SEVERAL_PROGRAMS = 'several';
 export const FUNCTIONS_LABEL = 'polaris-functions';
 /** Label with a digest of the fields and the code that the user of a named run last accepted. */
 export const COMMAND_LABEL = 'polaris-command';
+/** Label with the `codeDigest` that `--amend` has accepted for a job that had no row left, and so has kept its code. */
+export const ACCEPTED_CODE_LABEL = 'polaris-accepted-code';
 /** Label of a job without a name that a name has adopted. It holds the digest of its rows, like `named.rows`. */
 export const ADOPTED_ROWS_LABEL = 'polaris-adopted-rows';
 /**
@@ -64,6 +68,11 @@ export interface RunJob extends KnownJob, Omit<StoredJob, 'job'> {
 /** Whether a new name may take the newest job of a run. The rows of a job that was handed over are in another run. */
 export function mayBeAdopted({ state, continuedBy, deleted }: JobJson): boolean {
   return state !== 'cancelled' && continuedBy === undefined && deleted !== true;
+}
+
+/** Identifies code apart from its comments. */
+export function codeDigest({ fingerprint, version }: CodeIdentity): string {
+  return (fingerprint ?? version).slice(0, LABEL_DIGITS);
 }
 
 /** The value of INPUT_LABEL, which is the same for each spelling of a path. */

@@ -7,6 +7,7 @@ import { join, relative, resolve } from 'node:path';
 import { hasFingerprint } from '../../jobtype/code/fingerprint.ts';
 import type { CodeFile } from '../../jobtype/code/manifest.ts';
 import { FINGERPRINT_LABEL } from '../../protocol/api/deletion-marks.ts';
+import { failuresToRetry } from '../../protocol/api/job-actions.ts';
 import {
   changesKeyMode,
   type FieldDifference,
@@ -22,7 +23,15 @@ import { RunFolder } from '../folder/run-folder.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent, reorderedFields } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
-import { FUNCTIONS_LABEL, PROGRAM_LABEL, type RunJob, SAME_SYNTAX_LABEL, type StoredJob } from '../model/previous.ts';
+import {
+  ACCEPTED_CODE_LABEL,
+  codeDigest,
+  FUNCTIONS_LABEL,
+  PROGRAM_LABEL,
+  type RunJob,
+  SAME_SYNTAX_LABEL,
+  type StoredJob,
+} from '../model/previous.ts';
 import { runIdOf, type Work } from '../model/work.ts';
 import { misreadSyntax } from '../upgrade/misread-scripts.ts';
 import { changedOpenedFiles } from '../versions/opened-files.ts';
@@ -37,12 +46,21 @@ export async function ownJob({ scope }: Backend, work: Work, job: JobJson): Prom
   if (job.deleted === true || work.isAgain) return runJob(stored, []);
   const [former, version] = [job.labels[FUNCTIONS_LABEL], work.functionsVersion];
   return runJob(stored, [
-    ...(await codeChanges(work, stored)),
+    ...(await codeChanges(work, stored)).filter(({ kind }) => kind !== 'code' || !hasAcceptedCode(work, job)),
     ...flagged('shell-function', former !== undefined && version !== null && former !== version),
     ...named('shell', misreadSyntax(work, stored)),
     ...named('fields', reorderedFields(job, work.request)),
     ...deliveryChange(work, job),
   ]);
+}
+
+/**
+ * Whether `--amend` has accepted the command's code for a job that has only uncertain rows left. That holds only while
+ * no row can run: the job still has its old code, and takes the new one as a change.
+ */
+function hasAcceptedCode({ request: { code } }: Work, job: JobJson): boolean {
+  const hasOnlyUncertainRows = job.state === 'done' && job.progress.uncertain > 0 && failuresToRetry(job) === 0;
+  return hasOnlyUncertainRows && code !== undefined && job.labels[ACCEPTED_CODE_LABEL] === codeDigest(code);
 }
 
 export async function jobOfOtherInput(backend: Backend, work: Work, stored: StoredJob): Promise<RunJob> {

@@ -12,12 +12,15 @@ import { plainText } from '../../protocol/api/message-text.ts';
 import { isUnfinished } from '../../protocol/api/reuse.ts';
 import { ANSWERS_SINCE_LABEL, answersSince } from '../../rerun/answer-age.ts';
 import type { Reuse, StartOver } from '../../rerun/facts.ts';
+import { hasOtherCode } from '../../rerun/previous-job.ts';
 import { UNREAD } from '../../rerun/unread-result.ts';
 import { LABEL_VALUE_LENGTH_MAX, LABELS_MAX, type Labels } from '../../state/model/annotations.ts';
 import { DEFAULT_ATTEMPTS_LABEL } from '../../state/model/avoided-workers.ts';
 import { differencesOf, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import {
+  ACCEPTED_CODE_LABEL,
+  codeDigest,
   FUNCTIONS_LABEL,
   INPUT_LABEL,
   OTHER_FIELDS_LABEL,
@@ -85,14 +88,17 @@ export function withTextColumns(request: Submission, columns: readonly string[])
   return { ...request, labels: { ...request.labels, [TEXT_COLUMNS_LABEL]: listValue(columns) } };
 }
 
-/** Records the script, the variables and the code with which a job goes on. */
+/** Records the script, the variables and the code with which a job goes on, or that its user has accepted. */
 export async function renewLabels(invocation: Invocation, job: JobJson, hasNewCode: boolean): Promise<void> {
   const { engine, work } = invocation;
+  const { code } = work.request;
+  const keepsOtherCode = !hasNewCode && code !== undefined && hasOtherCode(job, code);
   const wanted = {
     ...programLabel(invocation),
     ...functionsLabel(invocation),
     ...variablesLabel(invocation, job),
-    ...(hasNewCode && fingerprintLabel(work.request.code)),
+    ...(hasNewCode && fingerprintLabel(code)),
+    ...(work.isAmend && keepsOtherCode && { [ACCEPTED_CODE_LABEL]: codeDigest(code) }),
   };
   const hasRoom = Object.keys({ ...job.labels, ...work.request.labels, ...wanted }).length <= LABELS_MAX;
   const changed = Object.entries(wanted).filter(
