@@ -13,6 +13,7 @@ from typing import Callable
 
 import polarisd
 import pytest
+from polarisd.callee import _scratch_files
 from polarisd.callee._differences import ClassCheck
 from polarisd.callee._script_values import _choice
 from polarisd.callee.loader import _bound
@@ -193,6 +194,18 @@ def test_a_function_that_locks_its_scratch_file_does_not_wait_twice(script: Scri
         """
     )
     assert (ended.returncode, ended.stdout, "wait for each other" in ended.stderr) == (0, "0 1 2 3 4 5 6 7\n", False), ended.stderr
+
+
+def test_a_wait_for_a_scratch_file_ends_with_its_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv(_scratch_files.RUN_VARIABLE, str(tmp_path))
+    monkeypatch.setenv("PYTHONPATH", PACKAGE_PATH)
+    monkeypatch.setattr(_scratch_files, "SCRATCH_WAIT_SECONDS", 0)
+    hold = f"import sys, {_scratch_files.__name__} as m; m.ScratchFiles().lock('tmp.txt'); print(flush=True); sys.stdin.read()"
+    with subprocess.Popen([sys.executable, "-c", hold], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout.readline() == b"\n"
+        with pytest.raises(OSError, match="several processes overwrite tmp.txt; add os.getpid"):
+            _scratch_files.ScratchFiles().lock("tmp.txt")
 
 
 def test_a_random_name_is_refused_before_any_call_and_both_repairs_work(script: Script) -> None:
