@@ -259,7 +259,8 @@ test('an installed type whose code has changed since the start runs no task and 
   await expect(plan()).rejects.toMatchObject({ cause: { code: 'SERVICE_UNAVAILABLE', detail: error } });
   write('lib.js', saying('old'));
   write('cache.json', '2');
-  expect(await own.ending(own.run('greet', {}))).toMatchObject({ ending: 'complete' });
+  // The refusal lasts until the node's next check of the files.
+  await expect.poll(() => own.ending(own.run('greet', {}))).toMatchObject({ ending: 'complete' });
   expect(await plan()).toMatchObject({ end: 1 });
   expect(own.lines().filter((line) => line.length === 3)).toEqual(['old']);
 });
