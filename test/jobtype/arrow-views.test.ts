@@ -1,5 +1,15 @@
 /** What job code with `arrowValues` can do with the rows, lists, batches and tables of Arrow. */
-import { type RecordBatch, Table, tableFromArrays } from 'apache-arrow';
+import {
+  Field,
+  Float64,
+  Map_,
+  type RecordBatch,
+  Struct,
+  Table,
+  tableFromArrays,
+  Utf8,
+  vectorFromArray,
+} from 'apache-arrow';
 import { expect, test } from 'vitest';
 import { PlainRows } from '../../src/data/rows/plain-rows.ts';
 import { batchesOfRows } from '../../src/data/rows/row-batches.ts';
@@ -83,4 +93,23 @@ test('the words "constructor" and "valueOf" have their counts', () => {
   row.counts.constructor += 1;
   expect(Object.entries(row.counts)).toEqual(Object.entries({ ...counts, constructor: 3 }));
   expect(String(batchOf({ n: 1 }).get(0))).toBe('{"n": 1}');
+});
+
+function mapOf(entries: Record<string, number>): Loose {
+  const entry = new Struct<Loose>([new Field('key', new Utf8()), new Field('value', new Float64())]);
+  const column = vectorFromArray([new Map(Object.entries(entries))], new Map_(new Field('entries', entry as Loose)));
+  return (viewOf(new Table({ column }).batches[0]!).get(0) as Loose).column;
+}
+
+test.each([
+  ['a row', () => batchOf({ n: 1 }).get(0)],
+  ['an object in a row', () => batchOf({ object: { n: 1 } }).get(0).object],
+  ['a map', () => mapOf({ n: 1 })],
+])('adding a key to %s or deleting one throws outside strict mode', (_, create) => {
+  const row = create();
+  const sloppy = (code: string) => () => new Function('row', code)(row);
+  expect(sloppy('row.price ??= 1.5')).toThrow('cannot add "price"');
+  expect(sloppy('delete row.n')).toThrow('cannot delete "n"');
+  sloppy('delete row.price; row.n = 2')();
+  expect(row.toJSON()).toEqual({ n: 2 });
 });

@@ -6,6 +6,7 @@ import { type Data, RecordBatch, StructRow, Table, Vector } from 'apache-arrow';
 import { instance as getVisitor } from 'apache-arrow/visitor/get';
 import { withFastGet } from '../../data/arrow/vector-getter.ts';
 import { checkAssignments } from './assignments.ts';
+import { checkKeys } from './fixed-keys.ts';
 import { addIndexes, addRowIndexes } from './indexes.ts';
 
 /** The keys under which a row has its struct and its index. */
@@ -42,6 +43,7 @@ function prepareOwnClasses(): void {
     return vector && withFastGet(vector);
   };
   checkAssignments();
+  checkKeys();
   for (const name of ['constructor', 'valueOf', 'toString', 'hasOwnProperty', 'toArray']) uncoverField(name);
 }
 

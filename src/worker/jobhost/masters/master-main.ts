@@ -140,7 +140,7 @@ async function run(order: MasterOrder): Promise<void> {
         ? 'SERVICE_UNAVAILABLE'
         : known;
     const place = code === null && setup.code !== undefined ? placeIn(thrown, sourceDirOf(setup.code)) : '';
-    const message = (errorText(thrown) || 'the Master threw something without a message') + adviceFor(thrown);
+    const message = errorText(thrown) || 'the Master threw something without a message';
     // A bundled Master puts what matters of a cause into its message.
     const error = place + message + (code === null && !runsBundledCode(setup) ? causesAfter(message, thrown) : '');
     answer({ error, code, value: order.kind === 'collect' ? collectedBy(collecting!) : null });
@@ -152,12 +152,6 @@ function traceOf(error: Error): string {
   if (waitReason(error) !== null) return error.message;
   if (setup.code === undefined && setup.installed === undefined) return String(error.stack);
   return traceWithCauses(authorsTrace(error), error);
-}
-
-/** The rows and structs of apache-arrow are proxies that refuse new keys, which V8 reports in its own terms. */
-function adviceFor(thrown: unknown): string {
-  if (!(thrown instanceof TypeError && thrown.message.startsWith("'set' on proxy"))) return '';
-  return '. An object in a batch takes no new keys: copy it with .toJSON(), and each object within it too';
 }
 
 async function call(order: MasterOrder): Promise<unknown> {
