@@ -4,7 +4,7 @@
  * Their proxies refuse such a change by returning false, which throws only in strict mode. CommonJS, and TypeScript that
  * tsx compiles to it, would lose the change without an error.
  */
-import { type Data, MapRow, makeData, Null, StructRow } from 'apache-arrow';
+import { type Data, MapRow, makeData, Null, type Struct, StructRow } from 'apache-arrow';
 
 type Traps = Required<Pick<ProxyHandler<object>, 'has' | 'set' | 'deleteProperty'>>;
 
@@ -12,7 +12,7 @@ const ADVICE = 'Copy it with .toJSON(), and each object within it too';
 
 export function checkKeys(): void {
   const empty = makeData({ type: new Null() });
-  const parent = { children: [empty, empty] } as unknown as Data;
+  const parent = { children: [empty, empty] } as unknown as Data<Struct>;
   for (const create of [() => new StructRow(parent, 0), () => new MapRow(parent)]) throwRefusals(trapsOf(create));
 }
 
