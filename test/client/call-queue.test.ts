@@ -9,6 +9,7 @@ import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { UnsureSubmitError } from '../../src/client/submit/submitter.ts';
 import { Stopwatch } from '../../src/client/transport/awake-time.ts';
 import { CallQueue } from '../../src/client/transport/call-queue.ts';
+import { WINDOW_STEP } from '../../src/client/transport/call-window.ts';
 import { Retries } from '../../src/client/transport/retries.ts';
 
 const JOB = { name: 'mail', start: 0, end: 1 };
@@ -71,7 +72,7 @@ test('if no node answers, the queued submits fail together, and only the sent on
   const errors = await Promise.all(times(1_000, () => errorOf(client.submit(JOB))));
   expect(new Set(errors.map(({ code }) => code))).toEqual(new Set(['TIMED_OUT']));
   const unsure = errors.flatMap((error) => (error instanceof UnsureSubmitError ? error.ids : []));
-  expect(unsure).toHaveLength(64);
+  expect(unsure).toHaveLength(WINDOW_STEP);
   expect(unsure).toEqual(expect.arrayContaining([...sent]));
   expect(errors[0]?.message).toContain(`Job ${unsure[0]} may have been created`);
   expect(errors.at(-1)?.detail).toContain('was not sent');

@@ -10,6 +10,7 @@ import { unless } from '../../base/failures/expected-errors.ts';
 import { CLIENT_SEND_TRIES_MIN, CONNECTION_SILENCE_MS, PAGE_ITEMS_MAX } from '../../base/limits.ts';
 import { queryText } from './answers.ts';
 import { CallQueue } from './call-queue.ts';
+import { WINDOW_STEP } from './call-window.ts';
 import type { Content } from './download.ts';
 import { type DownloadOptions, download, type Heading } from './download.ts';
 import type { Question } from './exchange.ts';
@@ -38,10 +39,10 @@ interface PageOptions {
 }
 
 export class Api extends Retries {
-  readonly #short = new CallQueue(SHORT_CALLS_MAX);
+  readonly #short = new CallQueue(SHORT_CALLS_MAX, WINDOW_STEP);
   readonly #long = new CallQueue(LONG_CALLS_MAX);
   /** The queue for the polls of `wait`, which would otherwise keep that of the short requests full. */
-  readonly polls = new CallQueue(SHORT_CALLS_MAX / 2);
+  readonly polls = new CallQueue(SHORT_CALLS_MAX / 2, WINDOW_STEP);
 
   /** Sends a request whose body and response are JSON. */
   send<T>(

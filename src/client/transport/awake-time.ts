@@ -10,7 +10,7 @@
 const STEP_MS = 500;
 
 /** A monotonic clock. It avoids `performance`, which takes longer to load than most requests run. */
-const now = (): number => 1_000 * process.uptime();
+export const now = (): number => 1_000 * process.uptime();
 
 export class Stopwatch {
   #elapsedMs = 0;

@@ -10,6 +10,7 @@
  */
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { hasCode } from '../../base/failures/expected-errors.ts';
+import { CallWindow } from './call-window.ts';
 
 /** A call that ends with one of these errors has found no working cluster. */
 const OUTAGE: readonly ErrorCode[] = ['UNREACHABLE', 'TIMED_OUT', 'NO_LEADER', 'OUTCOME_UNKNOWN', 'STOPPING'];
@@ -26,13 +27,13 @@ export interface QueueOptions {
 type Waiter = (error: PolarisError | null) => void;
 
 export class CallQueue {
-  readonly #runningMax: number;
+  readonly #window: CallWindow;
   readonly #waiting = new Set<Waiter>();
-  #runningCount = 0;
   #answeredCount = 0;
 
-  constructor(runningMax: number) {
-    this.#runningMax = runningMax;
+  /** With a lower `runningMin`, the queue starts with that many calls, and sends more while the answers are quick. */
+  constructor(runningMax: number, runningMin = runningMax) {
+    this.#window = new CallWindow(runningMin, runningMax);
   }
 
   /**
@@ -40,8 +41,9 @@ export class CallQueue {
    * all queued calls fail with it. Otherwise each would use up its own time limit, one group after the other.
    */
   async run<T>(call: () => Promise<T>, options: QueueOptions = {}): Promise<T> {
-    if (this.#runningCount < this.#runningMax) this.#runningCount++;
-    else await this.#turn(options);
+    const ticket = {};
+    if (this.#window.hasRoom) this.#window.enter(ticket);
+    else await this.#turn(ticket, options);
     const answeredBefore = this.#answeredCount;
     try {
       const value = await call();
@@ -54,21 +56,24 @@ export class CallQueue {
       }
       throw thrown;
     } finally {
-      const [next] = this.#waiting;
-      if (next === undefined) this.#runningCount--;
-      else next(null);
+      this.#window.leave(ticket);
+      for (const next of this.#waiting) {
+        if (!this.#window.hasRoom) break;
+        next(null);
+      }
     }
   }
 
-  #turn({ signal, queuedMsMax }: QueueOptions): Promise<void> {
+  #turn(ticket: object, { signal, queuedMsMax }: QueueOptions): Promise<void> {
     signal?.throwIfAborted();
     return new Promise((resolve, reject) => {
       const leave = (error: unknown): void => {
         this.#waiting.delete(leave);
         clearTimeout(timer);
         signal?.removeEventListener('abort', abort);
-        if (error === null) resolve();
-        else reject(error);
+        if (error !== null) return reject(error);
+        this.#window.enter(ticket);
+        resolve();
       };
       const abort = (): void => leave(signal?.reason ?? new Error('aborted'));
       const expire = (): void => leave(new PolarisError('TIMED_OUT', 'earlier requests took all the time'));

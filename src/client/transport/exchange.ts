@@ -28,8 +28,10 @@ import type { Endpoint } from './endpoint.ts';
  */
 const ITEMS_BYTES_MAX = 504 * KIB;
 
-/** The timeout is that of Node's global agents. The pool lets every runner of a process keep an idle connection. */
-const KEEP_ALIVE = { keepAlive: true, timeout: 5_000, maxFreeSockets: WORKERS_MAX };
+/** An idle connection is closed after this time, as by Node's global agents. */
+export const IDLE_CONNECTION_MS = 5_000;
+/** The pool lets every runner of a process keep an idle connection. */
+const KEEP_ALIVE = { keepAlive: true, timeout: IDLE_CONNECTION_MS, maxFreeSockets: WORKERS_MAX };
 /**
  * The agent for loopback addresses. With NODE_USE_ENV_PROXY the global agents use a proxy, whose loopback is not ours
  * and which must not see the token.

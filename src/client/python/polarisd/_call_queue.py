@@ -1,4 +1,4 @@
-"""Bounds the requests that the threads of a client have in progress. src/client/transport/call-queue.ts has the same rules."""
+"""Bounds the requests that the threads of a client have in progress. It fails queued calls as src/client/transport/call-queue.ts does."""
 
 from __future__ import annotations
 
